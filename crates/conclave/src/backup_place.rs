@@ -35,6 +35,7 @@ pub(crate) fn options(configuration: &Configuration) -> anyhow::Result<Option<Ba
         ensure!(is_plain, "invalid member {member:?} for {key}: the name of a folder has no / and no leading dot");
         Ok(())
     };
+
     let (mut place, checked) = match (&configuration.backup_folder, &keys.url) {
         (None, None) => return Ok(None),
         (Some(_), Some(_)) => bail!("backup.folder and backup.url exclude each other: remove one of them"),
@@ -56,10 +57,12 @@ pub(crate) fn options(configuration: &Configuration) -> anyhow::Result<Option<Ba
             (root.below(member), root)
         }
     };
+
     if let Some(recipients) = &keys.recipients {
         let recipients = recipients.split(',').map(str::trim).filter(|key| !key.is_empty()).map(str::to_owned);
         place = feature::encrypting(place, &recipients.collect::<Vec<_>>())?;
     }
+
     let is_guarded = !keys.ignored_at_bootstrap && !configuration.join;
     let checked_before_bootstrap = is_guarded.then_some(checked);
     Ok(Some(BackupOptions { place, checked_before_bootstrap, ..configuration.backup.clone() }))

@@ -42,6 +42,7 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
     let Arguments { cluster, member, url, seconds, json } = arguments;
     let mut sources = cluster.find().await?;
     let credentials = cluster.credentials()?;
+
     if let Some(member) = &member {
         let names: Vec<String> = sources.iter().map(|source| source.name.clone()).collect();
         sources.retain(|source| source.name == *member);
@@ -52,6 +53,7 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
         // The link of another member would not work at that address.
         sources.truncate(1);
     }
+
     let mut problems = Vec::new();
     for source in &sources {
         match link(source, credentials.as_ref(), seconds, url.as_deref()).await {

@@ -58,6 +58,7 @@ fn rewrite(
         };
         words.splice(1..2 + usize::from(is_probe), command.iter().map(OsString::from));
     }
+
     if words.get(1).is_some_and(|command| command == "dev") {
         words.splice(2..2, dev_options(&variable)?.into_iter().map(OsString::from));
     }

@@ -44,6 +44,7 @@ pub(crate) fn write_as_owner<T>(data: &Path, write: impl FnOnce() -> anyhow::Res
     let user = found.uid();
     let group = found.gid();
     let own = geteuid();
+
     let absolute = std::path::absolute(data).with_context(|| format!("invalid folder {}", data.display()))?;
     let created = absolute.ancestors().take_while(|folder| !folder.exists()).last().map(Path::to_owned);
     if user == 0 || user == own.as_raw() || (!own.is_root() && created.is_some()) {
@@ -55,10 +56,12 @@ pub(crate) fn write_as_owner<T>(data: &Path, write: impl FnOnce() -> anyhow::Res
             data.display()
         );
     }
+
     let written = write();
     // Also after a failure, so that the owner can run the command again.
     let tops = created.map_or_else(|| own_entries(data), |top| Ok(vec![top]));
     let given = tops.and_then(|tops| tops.iter().try_for_each(|top| give(CWD, top, (user, group))));
+
     let written = written?;
     let shown = data.display();
     given.with_context(|| format!("cannot give {shown} to its owner: run `chown -R {user}:{group} {shown}`"))?;

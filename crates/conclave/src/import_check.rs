@@ -118,9 +118,11 @@ fn add_request_limits(configuration: &Configuration, survey: &mut Survey, lines:
         return;
     }
     survey.problems.push(format!("limits.request_bytes is {}, but {reason}", limits.request_bytes));
+
     let request = read_bytes(value).unwrap_or(*least).min(REQUEST_BYTES_MAX) + REQUEST_FRAME_BYTES;
     let change = (request + CHANGE_ROOM_BYTES).max(limits.change_bytes as u64);
     let entry = change + limits.entry_bytes as u64;
+
     for (key, bytes) in [
         ("limits.request_bytes", request),
         ("limits.change_bytes", change),

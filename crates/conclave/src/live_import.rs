@@ -179,6 +179,7 @@ async fn closed_everywhere(name: &str, sources: &[Source], flags: &Members) -> a
                 continue;
             }
         };
+
         let line = lines.into_iter().find(|line| line.protocol == name);
         let line = line.with_context(|| format!("{member} does not have the protocol {name}"))?;
         ensure!(
@@ -187,6 +188,7 @@ async fn closed_everywhere(name: &str, sources: &[Source], flags: &Members) -> a
         );
         is_begun |= line.stage != "none" && !flags.replacing.replace;
     }
+
     if silent.len() == sources.len() {
         bail!("no member reachable:\n{}", silent.join("\n"));
     }

@@ -61,9 +61,11 @@ pub(crate) fn start(format: Format) -> anyhow::Result<Logging> {
         }
     };
     tracing_subscriber::registry().with(filter).with(lines).init();
+
     let writer = queue.clone();
     let serve = move || writer.serve(io::stderr(), |lost| warn!("{lost} log lines dropped: {BLOCKED}"));
     std::thread::Builder::new().name("stderr".into()).spawn(serve).context("cannot start the log thread")?;
+
     // What led to a panic is worth more than anything else, and the process may end with it.
     let last_words = queue.clone();
     let say = std::panic::take_hook();

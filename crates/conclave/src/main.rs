@@ -227,6 +227,7 @@ fn run(command: Command) -> anyhow::Result<()> {
             if loaded.configuration.adaptive_limits().is_memory_tight() {
                 node::forbid_large_pages();
             }
+
             let runtime = runtime_within(&loaded.configuration.clients)?;
             let result = runtime.block_on(serve::run(arguments, loaded));
             // What still runs hangs on a disk, and was waited for: it must not keep the process from ending.

@@ -49,13 +49,16 @@ pub(crate) fn import(read: &ImportRows, arguments: &ArgMatches) -> anyhow::Resul
         let (_, report) = read(arguments, &protocols::all(), &Scratch::new(&std::env::temp_dir()))?;
         return Ok(report + "dry run: nothing was written\n");
     }
+
     let ImportFiles { output } = ImportFiles::from_arg_matches(arguments)?;
     into(&output, |unfinished| {
         let folder = unfinished.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
         let scratch = Scratch::new(folder);
         // Before anything is read, so that an output that cannot be written is refused at once.
         let file = snapshot::create(unfinished).map_err(|problem| scratch.explain(&problem))?;
+
         let (rows, report) = read(arguments, &protocols::all(), &scratch)?;
+
         let write = || {
             let mut file = BufWriter::new(file);
             file.write_all(&backup_head())?;
@@ -64,6 +67,7 @@ pub(crate) fn import(read: &ImportRows, arguments: &ArgMatches) -> anyhow::Resul
             Ok(written)
         };
         let written = write().map_err(|problem| scratch.explain(&problem))?;
+
         check_backup(unfinished).with_context(|| format!("cannot read {} again", unfinished.display()))?;
         let output = output.display();
         let revision = rows.revision();

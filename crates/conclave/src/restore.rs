@@ -101,14 +101,17 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
     let config = arguments.config.as_deref().filter(|_| !(is_reading && is_folder));
     let configuration = config.map(|file| config::load_as(file, arguments.member.as_deref())).transpose()?;
     let configuration = configuration.map(|loaded| loaded.configuration);
+
     let mut place = backup_place::source(arguments.from.as_deref(), configuration.as_ref())?;
     if arguments.list {
         return list(&place).with_context(|| format!("cannot read {place}"));
     }
+
     if let Some(identity) = &arguments.identity {
         place = backup_place::decrypting(place, identity)?;
     }
     let until = arguments.at.as_deref().map_or(Ok(Until::Newest), moment_wanted)?;
+
     let configuration = match arguments.check {
         true => None,
         false => {
@@ -121,10 +124,12 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
         backup::check_target(&options, &protocols::all())
             .with_context(|| format!("cannot restore to {}", options.data.display()))?;
     }
+
     let Restored { state, last: (term, index), ensemble_id, from, others } = replay(&place, arguments.ensemble, until)?;
     let revision = state.revision();
     let time = state.time_milliseconds();
     let backup = Backup { taken_at: (index, term), state };
+
     let warnings = snapshot::warnings(Path::new(&from.to_string()), &backup.state);
     let origin = format!("last change at {}, entry {index} of cluster {ensemble_id:016x}", time_of_change(time));
     terminal::print(&match &configuration {
@@ -134,6 +139,7 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
             format!("restored revision {revision} to {} ({origin}, from {from}); {advice}{warnings}", folder.display())
         }
     });
+
     for (other, changed) in others {
         terminal::print_line(&format!(
             "warning: the backup also holds cluster {other:016x}, last changed at {}. --ensemble selects it",
@@ -179,12 +185,14 @@ pub(crate) fn found(
         bail!("the new cluster would start at revision {revision}, the limit is {limit}: lower --bump-revision");
     }
     let is_ahead = node::lead_over_clock(revision, backup.state.time_milliseconds(), time_format::now()) > 0;
+
     let own = configuration.data_folder();
     let options = target.options(configuration);
     file_owner::write_as_owner(&options.data, || {
         Ok(backup::bootstrap_from(&options, &protocols::all(), backup.state, jump)?)
     })
     .with_context(|| format!("cannot restore to {}", options.data.display()))?;
+
     let folder = options.data.canonicalize().with_context(|| format!("cannot find {}", options.data.display()))?;
     let advice = if own.canonicalize().is_ok_and(|own| own == folder) {
         String::new()
@@ -212,6 +220,7 @@ fn explain(error: RestoreError) -> anyhow::Error {
             end.revision
         );
     }
+
     let RestoreError::Gap { before, after, missing } = error else { return error.into() };
     let begins = time_of_change(before.unix_milliseconds);
     let instead = format!("Use --at {} for the last moment before the gap", before.revision);

@@ -294,6 +294,7 @@ fn admin_options(
 ) -> admin::Options {
     let addresses = configuration.members.iter().map(|member| &member.addresses).chain([&configuration.listen]);
     let hosts = addresses.flat_map(|addresses| addresses.values()).chain(&configuration.admin_hosts);
+
     let protocol = |front_end: &&'static FrontEnd| {
         let id = deferred_start::protocol_id(front_end);
         admin::ProtocolOptions {
@@ -308,6 +309,7 @@ fn admin_options(
         service,
         scope: Arc::clone(scope),
     };
+
     admin::Options {
         member: configuration.member.clone(),
         ensemble: configuration.ensemble.clone(),

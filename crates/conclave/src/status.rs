@@ -45,12 +45,14 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
     let mut answers = ask_all(arguments.cluster.find().await?, credentials.as_ref()).await?;
     overview::check_one_ensemble(&answers)?;
     answers.extend(ask_all(overview::unasked(&answers), credentials.as_ref()).await?);
+
     let Some(mut overview) = Overview::of(&answers, FRONT_ENDS) else {
         let reasons: Vec<&str> =
             answers.iter().filter_map(|answer| Some(answer.report.as_ref().err()?.as_str())).collect();
         bail!("no member reachable:\n{}", reasons.join("\n"));
     };
     name_largest_prefixes(&mut overview, &answers, credentials.as_ref()).await;
+
     if arguments.json {
         for row in &mut overview.members {
             let answer = answers.iter().find(|answer| answer.source.name == row.name && answer.view.is_ok());

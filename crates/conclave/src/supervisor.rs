@@ -87,6 +87,7 @@ impl Supervisor {
         let workers = workers.or_else(|| Some(self.configuration.clients.workers()));
         let threads = ScopedRuntime::start(&self.scope, workers)
             .with_context(|| format!("cannot start the threads for {}", self.scope.name))?;
+
         let configuration = Arc::clone(&self.configuration);
         let front_end = match self.component {
             Component::Protocol(front_end) => front_end,
@@ -95,6 +96,7 @@ impl Supervisor {
                 return Ok(Opened { threads, front_end: Box::new(opened) });
             }
         };
+
         let opening = threads.handle().spawn(async move {
             let opening = OpenContext {
                 settings: configuration.protocols.of(front_end),
@@ -162,11 +164,13 @@ impl Supervisor {
                     }
                 }
             };
+
             let started = Instant::now();
             let has_failed = self.until_ended(serving).await;
             if is_stopping(&self.stop) {
                 return;
             }
+
             if !has_failed {
                 pause = PAUSE;
                 match self.component {
@@ -185,6 +189,7 @@ impl Supervisor {
                 }
                 continue;
             }
+
             pause = if started.elapsed() > PAUSE_MAX { PAUSE } else { (2 * pause).clamp(PAUSE, PAUSE_MAX) };
             error!("the server for {} failed: starting it again in {pause:?}", self.scope.name);
         }

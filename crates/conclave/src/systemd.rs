@@ -53,12 +53,14 @@ async fn report_to(socket: &OsStr, member: Handle) {
             notify(socket, "READY=1\nSTATUS=started, but still catching up. See `conclave status`").await;
         }
     };
+
     let caught_up = member.clone().until_caught_up();
     tokio::pin!(caught_up);
     tokio::select! {
         () = &mut caught_up => {}
         () = without_leader => caught_up.await,
     }
+
     // Otherwise the member has failed.
     if member.has_caught_up() {
         if let Some(marker) = &restart

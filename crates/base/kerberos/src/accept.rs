@@ -62,8 +62,10 @@ pub fn accept(
     let request = message.and_then(|message| from_bytes::<ApReq>(message).ok()).ok_or(Cause::Invalid("token"))?.0;
     let (ticket, service_realm) = open_ticket(keytab, &request.ticket.0.0)?;
     let client = Principal::new(&components(&ticket.cname), ticket.crealm.as_utf8())?;
+
     let accepted = || {
         check_validity(&ticket, now, skew)?;
+
         let session_key = Key::decode(&ticket.key)?;
         let sealed = &request.authenticator.cipher;
         let authenticator = session_key
@@ -71,10 +73,12 @@ pub fn accept(
             .and_then(|plain| Some(from_bytes::<Authenticator>(&plain).ok()?.0))
             .filter(|sent| sent.cname.name_string == ticket.cname.name_string && *sent.crealm == *ticket.crealm)
             .ok_or(Cause::Invalid("authenticator"))?;
+
         let stamp = Stamp::new(time_of(&authenticator, now, skew)?, sealed);
         let (handshake, answer) = begin(session_key, authenticator, random)?;
         Ok(Accepted { client: client.clone(), service_realm, stamp, answer, handshake })
     };
+
     accepted().map_err(|cause| Refusal { client: Some(client), cause })
 }
 
@@ -128,11 +132,13 @@ fn time_of(authenticator: &AuthenticatorInner, now: Duration, skew: Duration) ->
 fn begin(session_key: Key, authenticator: AuthenticatorInner, random: &[u8]) -> Result<(Handshake, Vec<u8>), Cause> {
     const ENCODED: &str = "each reply can be encoded";
     let AuthenticatorInner { cksum, cusec, ctime, subkey, seq_number, .. } = authenticator;
+
     // The options of the request say the same, but nothing protects them.
     let checksum = cksum.as_ref().filter(|checksum| number(&checksum.cksumtype) == Some(GSS_CHECKSUM));
     let flags = checksum
         .and_then(|checksum| checksum.checksum.get(GSS_FLAGS_OFFSET))
         .ok_or(Cause::Invalid("GSS-API checksum"))?;
+
     let subkey = subkey.as_deref().map(Key::decode).transpose()?;
     // Some clients encode the upper half of the numbers as negative ones, and MIT's acceptor takes those.
     let unsigned = |sent| number::<u32>(sent).or_else(|| number(sent).map(i32::cast_unsigned));
@@ -140,8 +146,10 @@ fn begin(session_key: Key, authenticator: AuthenticatorInner, random: &[u8]) -> 
     if flags & GSS_MUTUAL == 0 {
         return Ok(Handshake::one_way(subkey.unwrap_or(session_key), sequence));
     }
+
     // With a key of the server's choice, no recorded token can finish this handshake.
     let own = subkey.as_ref().unwrap_or(&session_key).fresh(random);
+
     let proof = EncApRepPartInner {
         ctime: ctime.0.into(),
         cusec: cusec.0.into(),

@@ -49,13 +49,16 @@ impl Keytab {
                 "the keytab is larger than {KEYTAB_BYTES_MAX} bytes. Remove the keys of other services"
             ));
         }
+
         let records = bytes.strip_prefix(&[5, 2]).ok_or("the file is no keytab. Create one with ktadd of kadmin")?;
         let entries = entries(records).ok_or("the keytab is damaged or cut off. Copy it again")?;
+
         let (own, others): (Vec<_>, Vec<_>) = entries.into_iter().partition(|entry| entry.belongs_to(principal));
         if own.is_empty() {
             let found = listed(others.iter().map(|entry| format!("{:?}", format!("{}@{}", entry.name, entry.realm))));
             return Err(format!("the keytab has no key of the principal {principal:?}. Its principals: {found}"));
         }
+
         // The rule `DEFAULT` would apply to each of these realms, and give their users the same names.
         if own.iter().any(|entry| entry.realm != own[0].realm) {
             let realms = listed(own.iter().map(|entry| format!("{:?}", entry.realm)));
@@ -63,6 +66,7 @@ impl Keytab {
                 "the keytab has keys of {principal:?} in several realms: {realms}. Set the principal to {principal}@REALM"
             ));
         }
+
         let mut keys = Vec::new();
         for Entry { name, realm, version, encryption_type, key } in &own {
             if key::suite(*encryption_type).is_ok() {
@@ -77,6 +81,7 @@ impl Keytab {
                 "the keys of {principal:?} have only unsupported encryption types: {found}. {USE_AES}"
             ));
         }
+
         check_first_keys(&own)?;
         Ok(Keytab(keys))
     }

@@ -71,6 +71,7 @@ fn load(
     let has_readable = all.iter().any(is_readable);
     let trusted = Authorities::new(all.iter().filter(|one| !has_readable || is_readable(one)));
     let authorities = trusted.map_err(|error| no_authority(authorities, &error))?;
+
     let provider = Arc::new(provider());
     let servers =
         ServerVerifier { authorities, algorithms: provider.signature_verification_algorithms, verifies_names };
@@ -79,6 +80,7 @@ fn load(
         .expect("ring supports the default versions")
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(servers));
+
     let config = match identity {
         None => builder.with_no_client_auth(),
         Some((certificate, key)) => builder

@@ -87,12 +87,14 @@ impl Settings {
             ClientCertificates::Ignored => builder.with_no_client_auth(),
             asked => builder.with_client_cert_verifier(self.verifier(asked, &provider)?),
         };
+
         let (chain, key) = self.own()?;
         let key = provider.key_provider.load_private_key(key).map_err(|error| self.unfit(&error))?;
         let certified = chain.first().and_then(|certificate| der::key_of(certificate));
         if key.public_key().is_some_and(|public| Some(public.as_ref()) != certified) {
             return Err(self.unfit(&InconsistentKeys::KeyMismatch.into()));
         }
+
         let own = SingleCertAndKey::from(CertifiedKey::new(chain, key));
         let mut config = builder.with_cert_resolver(Arc::new(own));
         config.alpn_protocols =

@@ -51,19 +51,23 @@ impl Configuration {
         let mut ports = vec![line(PEER, listened(PEER), peer)];
         // The start refuses a login of the file beside an open peer port, but cannot refuse one in the data.
         ports[0].warnings.extend(view.and_then(|view| self.peer_bypass(Some(view))));
+
         for front_end in FRONT_ENDS.iter().filter(|front_end| self.listen_on(front_end.name).is_some()) {
             let addresses: Vec<String> =
                 self.bindings(Port::of(front_end)).into_iter().map(|binding| binding.address).collect();
             let exposures = (front_end.access.exposure)(self.protocols.of(front_end), view.map(|view| &view.state));
             ports.extend(exposures.into_iter().map(|exposure| line(front_end.name, addresses.join(","), exposure)));
         }
+
         if let Some((protocol, problem)) = view.and_then(|view| self.registry_bypass(Some(view)))
             && let Some(open) = ports.iter_mut().find(|port| port.port == protocol)
         {
             open.warnings.push(problem);
         }
+
         ports.push(line(ADMIN, listened(ADMIN), self.admin_exposure()));
         ports.extend(self.console.addresses().iter().map(|address| self.console_access(address)));
+
         for port in &mut ports {
             let warnings = self.wide_access(port);
             port.warnings.extend(warnings);

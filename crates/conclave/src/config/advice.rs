@@ -20,6 +20,7 @@ pub(super) fn contradictions(configuration: &Configuration) -> Vec<String> {
     if members.len() > most {
         found.push(format!("too many members: {}, the limit is {most}", members.len()));
     }
+
     let mut ids = BTreeMap::new();
     let mut names = BTreeMap::new();
     let mut addresses = BTreeMap::new();
@@ -38,8 +39,10 @@ pub(super) fn contradictions(configuration: &Configuration) -> Vec<String> {
             }
         }
     }
+
     found.extend(offset_conflicts(&ports().collect::<Vec<_>>(), members));
     found.extend(ports().flat_map(|port| configuration.listen_conflicts(port)));
+
     let timing = &configuration.timing;
     if timing.election_min <= timing.heartbeat {
         found.push(format!(
@@ -53,7 +56,9 @@ pub(super) fn contradictions(configuration: &Configuration) -> Vec<String> {
             timing.election_max, timing.election_min
         ));
     }
+
     found.extend(sizes(&configuration.limits));
+
     let peers = &configuration.peers_tls;
     found.extend(TlsFiles { client_authorities: None, ..peers.clone() }.check("peers"));
     if peers.certificate.is_some() != peers.client_authorities.is_some() {
@@ -62,14 +67,17 @@ pub(super) fn contradictions(configuration: &Configuration) -> Vec<String> {
             format!("{missing} is missing: peers.tls_certificate and peers.tls_authorities are required together")
         });
     }
+
     let tls = &configuration.tls;
     if tls.certificate.is_some() != tls.key.is_some() || (tls.client_authorities.is_some() && tls.key.is_none()) {
         let missing = if tls.certificate.is_none() { "tls.certificate" } else { "tls.key" };
         found.push(format!("{missing} is missing: [tls] requires tls.certificate and tls.key"));
     }
+
     if configuration.audit.level == frontend::audit::Level::Writes && configuration.audit.file.is_none() {
         found.push("audit.file is missing: audit.level = \"writes\" requires it, because its lines would flood the member's log".to_owned());
     }
+
     found.extend(configuration.console.check());
     found.extend(crate::backup_place::options(configuration).err().map(|problem| format!("{problem:#}")));
     found.extend(FRONT_ENDS.iter().flat_map(|front_end| section_problems(configuration, front_end)));
@@ -98,6 +106,7 @@ fn sizes(limits: &node::Limits) -> Vec<String> {
     if segment_bytes < least {
         found.push(node::StartError::SegmentTooSmall { segment_bytes, least }.to_string());
     }
+
     let entry = limits.entry_bytes + limits.change_bytes;
     if entry > MESSAGE_BYTES {
         found.push(format!("limits.entry_bytes + limits.change_bytes = {entry} exceed the limit of {MESSAGE_BYTES}"));
@@ -139,6 +148,7 @@ pub(super) fn warnings(configuration: &Configuration) -> Vec<String> {
     if configuration.limits.auto_join && configuration.first_revision > 1 && !configuration.join {
         found.push("first_revision keeps an empty member from joining by membership.auto_join: remove it after the first start".into());
     }
+
     let timing = &configuration.timing;
     if timing.election_min < 4 * timing.heartbeat {
         found.push(format!(
@@ -170,14 +180,17 @@ pub(super) fn warnings(configuration: &Configuration) -> Vec<String> {
             configuration.limits.request_timeout, timing.election_max
         ));
     }
+
     if configuration.backup_keys.ignored_at_bootstrap {
         found.push("bootstrap.ignore_backup = true: members that lose their data start an empty cluster. Remove it after the first start".to_owned());
     }
+
     found.extend(configuration.excess());
     found.extend(refused_all_the_same(configuration));
     found.extend(weak_isolation(configuration));
     found.extend(switched_off(configuration));
     found.extend(super::access_warnings(configuration));
+
     // Who votes, a member that joins is told by the others.
     if configuration.members.len().is_multiple_of(2) && !configuration.join {
         let count = configuration.members.len();
@@ -252,6 +265,7 @@ fn refused_all_the_same(configuration: &Configuration) -> Vec<String> {
             found.push(format!("{key} = {bytes} exceeds {WRITE_BYTES}: larger writes can be refused"));
         }
     }
+
     if limits.queue_bytes < limits.request_bytes {
         found.push(format!(
             "limits.request_bytes = {} exceeds limits.queue_bytes = {}, which applies",

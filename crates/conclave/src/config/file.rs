@@ -59,6 +59,7 @@ impl Reading<'_> {
             // Who this member is was said already.
             stated.insert("member");
         }
+
         for (name, value) in table {
             match (name.get_ref().to_lowercase().as_str(), value.get_ref()) {
                 ("members", DeValue::Array(entries)) => {
@@ -80,6 +81,7 @@ impl Reading<'_> {
                 (plain, _) => self.value(plain, name, value, configuration, &mut stated),
             }
         }
+
         self.missing(Configuration::keys(), &stated, &(0..0), "");
         if configuration.members.is_empty() && self.problems.is_empty() {
             self.problem(&(0..0), "no members: write a [[members]] section for each member");
@@ -114,6 +116,7 @@ impl Reading<'_> {
         if !stated.insert(key.name) && key.name != "member" {
             return self.problem(&name.span(), &format!("duplicate key {}: remove one", key.name));
         }
+
         let text = match value.get_ref() {
             DeValue::String(text) => text.to_string(),
             DeValue::Boolean(flag) if !key.quoted => flag.to_string(),
@@ -123,6 +126,7 @@ impl Reading<'_> {
                 return self.problem(&value.span(), &message);
             }
         };
+
         if let Err(problem) = target.read(key.name, &text) {
             self.problem(&value.span(), &format!("{full} = {text:?} {problem}"));
         }

@@ -16,12 +16,14 @@ impl Configuration {
         {
             self.inherit_tls(section);
         }
+
         if self.peers_tls.client_authorities.is_some() {
             self.inherit_certificate("peers");
         }
         if !self.console.listen.is_empty() && !self.console.is_tls_off {
             self.inherit_certificate("console");
         }
+
         if own.is_some() && self.stranger_role() < admin::Role::Operator {
             for front_end in FRONT_ENDS {
                 let ports = (front_end.access.exposure)(self.protocols.of(front_end), None);

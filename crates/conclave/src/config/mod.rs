@@ -308,6 +308,7 @@ fn parse_as(path: &Path, text: &str, named: Named<'_>) -> Result<Loaded, Refused
         Configuration { base: path.parent().unwrap_or(Path::new("")).to_owned(), member, ..Configuration::default() };
     let shown = path.display().to_string();
     let mut problems = file::read(&shown, text, &mut configuration);
+
     match (named.member, named.otherwise) {
         (Some(member), _) => member.clone_into(&mut configuration.member),
         (None, Some(otherwise)) if otherwise != configuration.member => problems.push(format!(
@@ -316,6 +317,7 @@ fn parse_as(path: &Path, text: &str, named: Named<'_>) -> Result<Loaded, Refused
         )),
         _ => {}
     }
+
     if problems.is_empty() {
         configuration.derive_defaults();
         configuration.inherit();
@@ -325,6 +327,7 @@ fn parse_as(path: &Path, text: &str, named: Named<'_>) -> Result<Loaded, Refused
     if !problems.is_empty() {
         return Err(Refused(problems));
     }
+
     let warnings = advice::warnings(&configuration);
     Ok(Loaded { configuration, warnings })
 }

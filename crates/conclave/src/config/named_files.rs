@@ -68,6 +68,7 @@ pub(crate) async fn unusable_certificates(configuration: &Configuration) -> Vec<
             .chain(&client_authorities)
             .try_for_each(|file| try_to_read(file).map(drop))
             .ok()?;
+
         let clients =
             if client_authorities.is_some() { ClientCertificates::Required } else { ClientCertificates::Ignored };
         let error = Acceptor::new(tls::Settings {
@@ -80,9 +81,11 @@ pub(crate) async fn unusable_certificates(configuration: &Configuration) -> Vec<
         .err()?;
         Some(format!("{error}. The member needs it to start"))
     };
+
     let mut problems: Vec<String> = served.chain(["peers", "console"]).filter_map(problem).collect();
     // Most ports share their certificate.
     problems.dedup();
+
     if let Ok(Some(encryption)) = configuration.encryption()
         && let Err(error) = encryption.mutual.check_own_certificate(&configuration.own().addresses[super::PEER]).await
     {

@@ -165,6 +165,7 @@ impl Client {
                     }
                 }
             };
+
             if Instant::now() >= *deadline.get_or_insert(Instant::now() + self.patience) {
                 return Err(problem);
             }

@@ -109,6 +109,7 @@ fn read_backup(from: &Path, arguments: &Arguments, cluster: &Cluster, protocol: 
             if let Some(identity) = &arguments.key.identity {
                 place = backup_place::decrypting(place, identity)?;
             }
+
             let until = match moment {
                 Moment::Revision(revision) => Until::Revision(revision),
                 Moment::UnixMilliseconds(time) => Until::UnixMilliseconds(time),
@@ -125,6 +126,7 @@ fn read_backup(from: &Path, arguments: &Arguments, cluster: &Cluster, protocol: 
             arguments.key.read(from)?
         }
     };
+
     snapshot::complete(from, &mut backup, protocol)?;
     Ok(backup)
 }

@@ -110,10 +110,12 @@ impl ClusterState {
             // The last word of a process whose end is known already.
             return lines;
         }
+
         let before = player.report.take();
         if before.is_some() && !same_process {
             lines.push(Line::new(Paint::Good, format!("{} is back, pid {}", player.name, report.pid)));
         }
+
         let seen = before.filter(|_| same_process);
         let mut led = seen.as_ref().is_some_and(|seen| seen.role == LEADER);
         for change in news(seen.as_ref(), &report) {
@@ -123,6 +125,7 @@ impl ClusterState {
             }
             led = leads;
         }
+
         player.ended = false;
         player.report = Some(report);
         lines

@@ -47,22 +47,26 @@ pub(super) fn run(arguments: &Arguments) -> anyhow::Result<()> {
 async fn check(arguments: &Arguments) -> anyhow::Result<()> {
     let new = config::load_to_serve(&arguments.config, None)?.configuration;
     let Some(running) = read_unchecked(&arguments.running)? else { return Ok(()) };
+
     let ensemble = running.get("ensemble").and_then(toml::Value::as_str).unwrap_or_default();
     ensure!(
         ensemble == new.ensemble,
         "ensemble is {:?}, and the members' data belong to {ensemble:?}. If they have no data, set forceUpgrade=true",
         new.ensemble
     );
+
     check_files(&new, arguments).await?;
     if !restarts_pods(&arguments.running, &arguments.config) {
         return Ok(());
     }
+
     let sources = cluster::of_configuration(&new);
     let are_ready = |reports: &[Report]| have_quorum(reports) && check_voters(&new, reports).is_ok();
     let reports = ask_until(&sources, ANSWER_TIMEOUT, are_ready).await;
     if !have_quorum(&reports) {
         terminal::print_line("no member with a quorum answers");
     }
+
     let serves = |source: &&Source| reports.iter().any(|report| report.name == source.name && report.can_commit);
     for source in sources.iter().filter(serves) {
         check_peer_tls(&new, &running, source).await?;

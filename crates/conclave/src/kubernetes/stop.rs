@@ -36,6 +36,7 @@ pub(crate) async fn until_not_needed(admin: &Admin, state: &StopState) {
     if std::env::var_os("CONCLAVE_KEEP_QUORUM").is_none_or(|value| value != "true") {
         return;
     }
+
     let mut shown = Stop::Waiting;
     state.set(shown);
     let mut dependents = Vec::new();
@@ -50,6 +51,7 @@ pub(crate) async fn until_not_needed(admin: &Admin, state: &StopState) {
             Verdict::Needed | Verdict::Unknown => Stop::Waiting,
         };
         state.set(shown);
+
         if verdict == Verdict::Needed {
             deadline = Instant::now() + UNKNOWN_TIMEOUT;
             if previous != verdict {
@@ -57,12 +59,14 @@ pub(crate) async fn until_not_needed(admin: &Admin, state: &StopState) {
             }
         }
         previous = verdict;
+
         if verdict != Verdict::MayStop {
             // Each member has another pause, so that two do not collide again.
             let place = own.members.iter().take_while(|member| member.id != own.id).count();
             sleep(PAUSE + Duration::from_millis(100 * place as u64)).await;
         }
     }
+
     state.set(Stop::Leaving);
     warn!("no other member has reported a quorum for {UNKNOWN_TIMEOUT:?}");
 }

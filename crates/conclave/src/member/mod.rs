@@ -136,8 +136,10 @@ pub(crate) async fn run(mut arguments: Arguments) -> anyhow::Result<()> {
         let choices = recover::Choices { fence: (*fence || *no_fence).then_some(*fence), force: *force, yes: *yes };
         return recover::run(arguments.cluster.config(), survivor, choices).await;
     }
+
     let found = arguments.cluster.find_own_first().await?;
     let like = arguments.cluster.config().map(config::load).transpose()?.map(|loaded| loaded.configuration);
+
     if let Task::Resize { size, timeout } = arguments.task {
         let credentials = arguments.cluster.credentials()?;
         match (resize::run(found, credentials.as_ref(), size, timeout, arguments.json).await?, arguments.json) {
@@ -149,6 +151,7 @@ pub(crate) async fn run(mut arguments: Arguments) -> anyhow::Result<()> {
         }
         return Ok(());
     }
+
     arguments.task.add_ports_of(like.as_ref())?;
     let source = reachable_member(&found).await?;
     let report: MembersReport = match order_of(&arguments.task)? {
@@ -162,6 +165,7 @@ pub(crate) async fn run(mut arguments: Arguments) -> anyhow::Result<()> {
         }
         None => get_json(&source.admin, "/members").await?,
     };
+
     if arguments.json {
         terminal::print_line(&show::json(&arguments.task, &report, like.as_ref()));
     } else {

@@ -108,16 +108,19 @@ fn read_folders(options: &node::Options, config: &Path, others: &[PathBuf]) -> a
         }
         anyhow::Ok(survivor)
     };
+
     let mut own = read(&options.data)?;
     if let Some(listed) = options.own().filter(|_| own.identity.member == 0) {
         own.identity.member = options.id.0;
         own.identity.name.clone_from(&listed.name);
     }
+
     let data = options.data.display();
     if (own.identity.member, &own.identity.ensemble) != (options.id.0, &options.ensemble) {
         bail!("data folder mismatch: {data} belongs to {}, not to the member in {}", own.identity, config.display());
     }
     backup::check_former_folders(&options.data).with_context(|| format!("cannot use {data}"))?;
+
     // A pattern of the shell may name a folder again.
     let mut seen = BTreeSet::from([options.data.canonicalize()?]);
     let others = others.iter().filter(|other| other.canonicalize().map_or(true, |path| seen.insert(path)));
@@ -173,6 +176,7 @@ fn what_may_be_lost(history: &History, survivors: &[Survivor]) -> String {
     let gone: Vec<&str> =
         voters.iter().filter(|member| !here(member.address.id.0)).map(|member| member.address.name.as_str()).collect();
     let majority = voters.len() / 2 + 1;
+
     let mut text = format!(
         "\nThe new cluster gets all entries up to {} (term {}): revision {}, last changed at {}\n",
         history.last.1,
@@ -180,10 +184,12 @@ fn what_may_be_lost(history: &History, survivors: &[Survivor]) -> String {
         history.state.revision(),
         restore::time_of_change(history.state.time_milliseconds())
     );
+
     let warnings = data_loss_warnings(history, survivors);
     if !warnings.is_empty() {
         text.push_str(&format!("Acknowledged writes may be missing:\n{}", warnings.concat()));
     }
+
     let result = if warnings.is_empty() { ": no acknowledged write is lost" } else { "" };
     let names = if gone.is_empty() { result.to_owned() } else { format!(" ({})", gone.join(", ")) };
     text.push_str(&format!("Missing voters: {} of {}{names}\n", gone.len(), voters.len()));
@@ -203,6 +209,7 @@ fn what_may_be_lost(history: &History, survivors: &[Survivor]) -> String {
              these folders are kept, even if they were never acknowledged.\n",
         );
     }
+
     text.push_str(
         "Never start the other members again with their old data: a majority of them would continue the old cluster for its \
          clients.\n",

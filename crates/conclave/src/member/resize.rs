@@ -81,10 +81,12 @@ async fn step(
             Ok(report) => {
                 has_answer = true;
                 *has_seen_more |= report.members.iter().any(|member| member.voter && member.id > size);
+
                 let is_new =
                     |found: &Source| sources.iter().all(|known| known.name != found.name && known.admin != found.admin);
                 let found: Vec<Source> = of_report(&report).into_iter().filter(is_new).collect();
                 sources.extend(found);
+
                 // A member that is to go would stop before it answers.
                 if report.can_commit && report.id <= size {
                     chosen = Some((source, report));
@@ -99,18 +101,21 @@ async fn step(
             Err(problem) => problems.push(format!("{problem:#}")),
         }
     }
+
     let Some((source, status)) = chosen else {
         if has_answer && !*has_seen_more {
             return Ok(Step::NothingKnown);
         }
         bail!("no member with an ID of at most {size} has a quorum:\n{}", problems.join("\n"));
     };
+
     let report: MembersReport = get_json(&source.admin, "/members").await?;
     let name = match next_removal(&seats(&report, &status), size) {
         Err(why) => return Ok(Step::Impossible(why)),
         Ok(None) => return Ok(Step::Done(report)),
         Ok(Some(id)) => report.members.into_iter().find(|member| member.id == id).expect("it is one of the list").name,
     };
+
     let removal = Order::Remove { member: name.clone() };
     order::<MembersReport>(&source.admin, source.authentication(credentials), "/members", &removal).await?;
     Ok(Step::Removed(name))

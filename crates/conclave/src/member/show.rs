@@ -112,6 +112,7 @@ pub(super) fn configuration(
         zones.remove(new);
     }
     zones.extend(task.and_then(Task::zone).map(|zone| (new.clone(), zone)));
+
     let quoted = |text: &str| toml::Value::String(text.to_owned()).to_string();
     let mut text = format!(
         "ensemble = {}\nmember = {}\n{}join = true\n",
@@ -119,6 +120,7 @@ pub(super) fn configuration(
         quoted(&member.name),
         template::data(member, like)
     );
+
     for member in &report.members {
         let _ = write!(text, "\n[[members]]\nid = {}\nname = {}\n", member.id, quoted(&member.name));
         let _ = writeln!(text, "{PEER} = {}", quoted(&member.peer));
@@ -134,6 +136,7 @@ pub(super) fn configuration(
             text += "# FILL IN: zone = \"NAME\"\n";
         }
     }
+
     let Some(like) = like else { return text + ALONE };
     text + &template::sections(member, like, task.is_some_and(Task::is_twin))
 }

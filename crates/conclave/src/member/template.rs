@@ -28,9 +28,11 @@ pub(super) fn new_conflicts(ports: &[Port], members: &[MemberLine], order: &Orde
         set(&mut member, Some(peer), client);
         member
     };
+
     let mut members: Vec<Member> =
         members.iter().map(|line| listed(line.id, &line.name, &line.peer, &line.client)).collect();
     let before = offset_conflicts(ports, &members);
+
     match order {
         Order::Add { name, peer, client, id, .. } => {
             // The command may be repeated.
@@ -46,6 +48,7 @@ pub(super) fn new_conflicts(ports: &[Port], members: &[MemberLine], order: &Orde
         }
         _ => {}
     }
+
     offset_conflicts(ports, &members).into_iter().filter(|conflict| !before.contains(conflict)).collect()
 }
 
@@ -80,10 +83,12 @@ pub(super) fn sections(new: &MemberLine, like: &Configuration, is_twin: bool) ->
             *value = renamed(value, like, new);
         }
     }
+
     // Otherwise the continuous backup would end with the last of the first members.
     if let Some(folder) = like.backup_folder.as_ref().filter(|folder| is_twin || folder.contains(MEMBER)) {
         values.insert("backup.folder".to_owned(), folder.clone());
     }
+
     if is_twin {
         for (port, list) in &like.listen {
             values.insert(format!("listen.{port}"), moved(port, list, new, like, &mut taken));
@@ -91,6 +96,7 @@ pub(super) fn sections(new: &MemberLine, like: &Configuration, is_twin: bool) ->
     }
     values.extend(closed_ports(ports(), new, like));
     values.extend(wildcards(new, like));
+
     let mut text = String::new();
     if !values.is_empty() {
         let _ = writeln!(text, "\n# Copied from {}. This member needs the files named here as well.", like.member);

@@ -31,6 +31,7 @@ fn check_files(configuration: &Configuration, now: u64) -> Vec<Finding> {
         if !is_authority && name != "certificate" {
             continue;
         }
+
         let dates = match ValidityPeriod::in_file(&configuration.base.join(file)) {
             Ok(dates) => dates,
             Err(problem) => {
@@ -39,6 +40,7 @@ fn check_files(configuration: &Configuration, now: u64) -> Vec<Finding> {
                 continue;
             }
         };
+
         let place = format!("{key} = {file:?}");
         if is_authority {
             findings.extend(judge_authorities(&place, &dates, now));
@@ -46,6 +48,7 @@ fn check_files(configuration: &Configuration, now: u64) -> Vec<Finding> {
             // A chain is as good as its worst certificate.
             findings.extend(dates.iter().filter_map(|dates| judge(&place, dates, now)).min());
         }
+
         if name == "certificate" && section != "peers" {
             let part = |name: &str| stated.get(&format!("{section}.{prefix}{name}")).cloned();
             let key = part("key");

@@ -23,9 +23,11 @@ pub(super) fn check(backup: &Path, configuration: &Configuration) -> Vec<Finding
             return vec![Finding::error(Check::Import, message)];
         }
     };
+
     let quota = Quota::of(&configuration.adaptive_limits());
     let bytes = tables.iter().map(|table| table.bytes + table.rows * quota.row_bytes).sum();
     let mut findings: Vec<Finding> = judge_size(backup, bytes, &quota).into_iter().collect();
+
     for front_end in FRONT_ENDS {
         let settings = configuration.protocols.of(front_end);
         let protocol = (front_end.protocol)(settings);

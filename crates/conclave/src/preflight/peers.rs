@@ -42,6 +42,7 @@ async fn examine(configuration: Arc<Configuration>, member: Member) -> Vec<Findi
     if node::resolve(admin, node::LOOKUP_TIMEOUT).await.is_err() {
         return Vec::new();
     }
+
     let report: Report = match get_json(admin, "/status").await {
         Ok(report) => report,
         Err(problem) => return vec![judge_silence(name, admin, &problem)],
@@ -49,12 +50,14 @@ async fn examine(configuration: Arc<Configuration>, member: Member) -> Vec<Findi
     if report.name != *name || report.ensemble != configuration.ensemble {
         return vec![judge_stranger(name, admin, &report)];
     }
+
     let (distance, clock, members, upgrade) = tokio::join!(
         round_trip(peer),
         clock(admin),
         get_json::<MembersReport>(admin, "/members"),
         get_json::<UpgradeReport>(admin, "/upgrade")
     );
+
     let mut findings = vec![judge_distance(name, peer, distance, configuration.timing.heartbeat)];
     findings.push(match clock {
         Ok(clock) => judge_clock(name, clock, time_format::now()),

@@ -153,6 +153,7 @@ async fn candidates(sources: Vec<Source>) -> anyhow::Result<Vec<Candidate>> {
         }
     }
     ensure!(!candidates.is_empty(), "no member reachable:\n{}", problems.join("\n"));
+
     // `--config` may be there only for its certificate, so `--admin` decides which cluster is meant.
     let ensemble_of = |candidate: &Candidate| candidate.report.as_ref().map(|report| report.ensemble.clone());
     let mut named = candidates.iter().filter(|candidate| candidate.source.is_named).filter_map(ensemble_of);
@@ -162,6 +163,7 @@ async fn candidates(sources: Vec<Source>) -> anyhow::Result<Vec<Candidate>> {
         }
         candidates.retain(|candidate| ensemble_of(candidate).is_none_or(|ensemble| ensemble == meant));
     }
+
     candidates.sort_by_key(|candidate| {
         let has_quorum = candidate.has_quorum();
         Reverse((has_quorum, if has_quorum { u64::from(candidate.source.is_named) } else { candidate.applied() }))

@@ -38,6 +38,7 @@ pub(crate) struct Arguments {
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
     let subject = arguments.subject.as_deref().map(subject::Subject::parse).transpose()?;
     let members = arguments.cluster.find().await?;
+
     if let Some(subject) = &subject {
         let response = subject::explain(&members, subject, || arguments.cluster.credentials()).await?;
         let shown = if arguments.json {
@@ -48,12 +49,14 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
         terminal::print(&shown);
         return Ok(());
     }
+
     let diaries = sources::collect_diaries(members.clone()).await;
     let nobody = diaries.iter().all(|diary| diary.origin == why::Origin::Nothing);
     if nobody {
         let problems = diaries.iter().filter_map(|diary| diary.problem.as_deref()).collect::<Vec<_>>();
         anyhow::bail!("cannot read any election log:\n{}", problems.join("\n"));
     }
+
     let entries = why::merge(diaries.iter().map(|diary| diary.entries.clone()));
     let mut answer = why::answer(&diaries, &entries, time_format::now());
     let reachable = members.into_iter().zip(&diaries).filter(|(_, diary)| diary.report.is_some());
@@ -61,6 +64,7 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
     // The election logs need no certificate, so an unreadable one costs only these lines.
     let credentials = arguments.cluster.optional_credentials()?;
     answer.extend(subject::last_decisions(&reachable, credentials.as_ref()).await);
+
     if arguments.json {
         terminal::print_line(&show::json(&answer, &diaries, &entries, arguments.last));
     } else {

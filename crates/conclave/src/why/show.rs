@@ -15,19 +15,23 @@ pub(super) fn page(answer: &[String], moments: &[EventGroup], last: usize, style
         let line = if number == 0 { style.paint(Paint::Strong, &line) } else { line };
         text += &format!("  {line}\n");
     }
+
     let shown = &moments[moments.len().saturating_sub(last)..];
     if shown.is_empty() {
         return text;
     }
+
     let members = |moment: &EventGroup| moment.members.join(", ");
     let width = shown.iter().map(|moment| members(moment).chars().count()).max().unwrap_or(0);
     let kinds = shown.iter().map(|moment| moment.entry.kind.name().len()).max().unwrap_or(0);
+
     let number = if shown.len() < moments.len() {
         format!("the last {} of {}", shown.len(), moments.len())
     } else {
         "all".to_owned()
     };
     text += &format!("\nEvents ({number}; times in UTC)\n");
+
     let mut day = String::new();
     for moment in shown {
         let entry = &moment.entry;
@@ -36,6 +40,7 @@ pub(super) fn page(answer: &[String], moments: &[EventGroup], last: usize, style
             text += &format!("{}\n", style.paint(Paint::Faint, &today));
             day = today;
         }
+
         let time = style.paint(Paint::Faint, &time_of_day(entry.unix_milliseconds));
         let kind = format!("{:<kinds$}", entry.kind);
         let kind = paint_of(entry.kind).map_or_else(|| kind.clone(), |paint| style.paint(paint, &kind));

@@ -59,6 +59,7 @@ pub(super) async fn explain(
         }
         (reply, _) => reply,
     };
+
     let forms = subject_forms(&[subject.component]);
     match reply {
         Reply::Explained(response) => Ok(response),
@@ -100,6 +101,7 @@ async fn ask_all(members: Vec<Source>, path: String, credentials: Option<Credent
             (member.name, response.flatten())
         });
     }
+
     let mut responses = Vec::new();
     let mut errors = Vec::new();
     let mut deadline = None;
@@ -109,6 +111,7 @@ async fn ask_all(members: Vec<Source>, path: String, credentials: Option<Credent
             None => asked.join_next().await,
         };
         let Some(next) = next else { break };
+
         match next.expect("asking a member does not panic and is not cancelled") {
             (name, Ok(response)) => {
                 deadline = deadline.or_else(|| response.is_current.then(|| Instant::now() + patience));
@@ -126,6 +129,7 @@ async fn ask_all(members: Vec<Source>, path: String, credentials: Option<Credent
             },
         }
     }
+
     errors.sort();
     merged(responses, missing).map_or(Reply::Failed(errors), Reply::Explained)
 }

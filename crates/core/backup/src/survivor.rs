@@ -79,30 +79,36 @@ impl<S: Storage> Survivor<S> {
             Err(IdentityError::Failed(failure)) if failure.operation == log::Operation::Read => None,
             read => read.map_err(io::Error::other)?,
         };
+
         let mut snapshots = Snapshots::read_only(snapshots, specs(protocols));
         let (newest, damaged) = snapshots.find_newest()?;
         let snapshot = newest.map(|(meta, _)| meta);
         let mut problems: Vec<String> = damaged.iter().map(|(file, problem)| format!("{file}: {problem}")).collect();
+
         problems.extend(log::verify(&mut log).err().map(|refusal| refusal.to_string()));
         let Promises { mark, is_complete, unsupported, .. } = Promises::read(&mut log).map_err(io::Error::other)?;
         if let Some(sequence) = unsupported {
             return Err(io::Error::other(format!("unsupported log record {sequence}. Use a newer version")));
         }
+
         let files = segment_files(&mut log).map_err(io::Error::other)?;
         let is_complete = is_complete && files.iter().any(|file| !file.is_aside);
         problems.extend(files.iter().any(|file| file.is_aside).then(|| "the repair of its log is not finished".into()));
         let entries = IntactEntries::index(&mut log, files).map_err(io::Error::other)?;
+
         let covered = snapshot.as_ref().map_or_else(LogId::default, |meta| meta.last);
         let memberships = entries.membership.iter().map(|(_, newest)| newest);
         let memberships = memberships.chain(snapshot.iter().map(|meta| &meta.membership));
         let unknown_end = entries.spans.last().filter(|_| !is_complete);
         let last = mark.last.max(covered).max(unknown_end.unwrap_or_default());
+
         if identity.is_none() {
             if last == LogId::default() {
                 return Ok(None);
             }
             problems.push("the file `log/identity` is missing or damaged".to_owned());
         }
+
         Ok(Some(Survivor {
             identity: identity.unwrap_or(Identity { ensemble: String::new(), member: 0, name: String::new() }),
             ensemble_id: memberships.map(|membership| Members::of(membership).ensemble_id).max().unwrap_or(0),
@@ -142,13 +148,16 @@ pub fn force_new_ensemble(
         history.state.revision(),
         if lost.is_empty() { "none".to_owned() } else { lost.join(", ") }
     );
+
     let beginning = history.into_beginning(options, unix_milliseconds)?;
     let unfinished = folder_swap::prepare(options)?;
     let term = beginning.term.0;
     let kind = DiaryKind::Membership;
     beginning.create(&unfinished, protocols)?;
+
     let diary_entry = DiaryEntry { unix_milliseconds, member: own, term, kind, text, facts: Facts::default() };
     copy_diary(&options.data, &unfinished.data, &diary_entry)?;
+
     folder_swap::exchange(&options.data, unix_milliseconds / 1000)
 }
 

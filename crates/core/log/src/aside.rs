@@ -82,6 +82,7 @@ impl SegmentFile {
         let generation = self.generation;
         let header = SegmentHeader::for_search(generation, size, self.salt);
         let mut window = Window::new(&mut disk, &file, size);
+
         let mut position = usize::try_from(offset.max(HEADER_BLOCK).min(size)).expect("at most SEGMENT_SIZE_MAX");
         let mut has_gap = false;
         while position + RECORD_HEADER_LENGTH <= window.length() {
@@ -94,6 +95,7 @@ impl SegmentFile {
             if found.kind == RecordKind::Seal {
                 return Ok(!has_gap);
             }
+
             let body = &bytes[RECORD_HEADER_LENGTH..][..found.length as usize];
             if let Some(record) = record_of(&Link { offset: position, header: found, body }) {
                 has_gap = false;

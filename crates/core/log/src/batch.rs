@@ -66,6 +66,7 @@ impl<'a> Encoded<'a> {
         let chain = place.chain;
         let next = place.next;
         let mut encoded = Encoded { kind, copied: buffer, borrowed: Vec::new(), size: 0, chain, next };
+
         for record in records {
             let length = record.length();
             let header = RecordHeader {
@@ -80,6 +81,7 @@ impl<'a> Encoded<'a> {
             };
             let bytes = header.encode(salt);
             encoded.chain = u32_at(&bytes, 0);
+
             encoded.copied.extend_from_slice(&bytes);
             record.parts.iter().for_each(|part| encoded.add(part));
             encoded.copied.extend_from_slice(padding(header.length as usize));

@@ -137,6 +137,7 @@ pub fn inspect<S: Storage>(storage: &mut S, mut report: impl FnMut(Finding<'_>))
             FileKind::Other => report(Finding::Other { file: name }),
         }
     }
+
     let durable = crate::clean_stop::durable(&mut disk.storage, &names);
     let mut summary = Summary { segments: 0, records: 0, bytes: 0, refusal: None };
     // The running member has purged all generations before `purged` during this inspection.
@@ -154,6 +155,7 @@ pub fn inspect<S: Storage>(storage: &mut S, mut report: impl FnMut(Finding<'_>))
         }
         names = disk.list()?;
     }
+
     ignore_growth(&mut disk, &names, &mut scans)?;
     if summary.refusal.is_none() {
         let empty = scans.is_empty().then_some(OpenError::Lost);
@@ -225,6 +227,7 @@ fn report_segment(
 ) -> Result<Outline, StorageError> {
     report(Finding::Segment { file, header: &header });
     summary.segments += 1;
+
     let outline = Outline::read(content, header, &mut |link| {
         if link.header.kind == RecordKind::Data {
             summary.records += 1;
@@ -234,6 +237,7 @@ fn report_segment(
         let purged_before = purged_before(link);
         report(Finding::Record { file, offset, header: &link.header, body: link.body, purged_before });
     })?;
+
     let end = End {
         offset: outline.position as u64,
         next: Sequence(outline.next),

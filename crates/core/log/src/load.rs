@@ -40,6 +40,7 @@ pub(crate) fn load_header<S: Storage>(
         }
         let mut head = [0; SEGMENT_HEADER];
         disk.read_at(file, place, &mut head)?;
+
         let problem = match SegmentHeader::decode(&head) {
             Ok(header) if header.generation == generation => {
                 return Ok(Ok(Head { header, from_copy: place > 0 }));
@@ -51,6 +52,7 @@ pub(crate) fn load_header<S: Storage>(
         };
         first_problem.get_or_insert(problem);
     }
+
     Ok(Err(first_problem.unwrap_or(Unreadable::Fault(Fault::Length { found: length }))))
 }
 

@@ -50,6 +50,7 @@ pub fn read_records<S: Storage, B>(
         let file = disk.open(segment_name(generation))?;
         let damaged =
             |offset, fault| OpenError::Damaged { file: file.name.clone(), offset, sequence: None, fault, intact: None };
+
         // The first records of a truncated file are still readable.
         let length = disk.length(&file)?.min(LogOptions::SEGMENT_SIZE_MAX);
         let header = match load_header_if_readable(&mut disk, &file, generation, length)? {
@@ -57,6 +58,7 @@ pub fn read_records<S: Storage, B>(
             Err(Unreadable::Fault(fault)) => return Err(damaged(0, fault)),
             Err(_) => return Err(damaged(0, Fault::SegmentHeader)),
         };
+
         let mut window = Window::new(&mut disk, &file, header.size.min(length));
         let position = usize::try_from(from.offset).unwrap_or(usize::MAX);
         // The checksum before the first record is unknown, so only generation and sequence identify that record. Each
@@ -64,6 +66,7 @@ pub fn read_records<S: Storage, B>(
         let first = RecordHeader::decode(window.at(position, RECORD_HEADER_LENGTH)?, 0, generation, header.salt);
         let mut cursor =
             Cursor { position, next: from.sequence.0, chain: first.map_or(0, |(first, _)| first.previous) };
+
         let stop = cursor.follow(&mut window, &header, &mut |link| {
             if let Some(record) = record_of(link) {
                 let place = Place { generation, offset: link.offset as u64, sequence: record.sequence };
@@ -72,6 +75,7 @@ pub fn read_records<S: Storage, B>(
             break_value.is_none() && link.header.sequence < last.0
         })?;
         from = Place { generation: generation + 1, offset: HEADER_BLOCK, sequence: Sequence(cursor.next) };
+
         let fault = match (stop, window.lost().from(cursor.position)) {
             (None | Some(Stop::Sealed), _) => continue,
             (_, Some(lost)) => Fault::Lost { from: lost as u64 },

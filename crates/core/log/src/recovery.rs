@@ -203,9 +203,11 @@ fn create<S: Storage>(mut disk: Disk<S>, options: LogOptions, listing: Listing) 
     if options.must_exist || listing.has_aside || !listing.spares.is_empty() {
         return Err(OpenError::Lost);
     }
+
     for name in &listing.unfinished {
         disk.remove(name)?;
     }
+
     let header = SegmentHeader {
         generation: 1,
         size: options.segment_size,
@@ -215,6 +217,7 @@ fn create<S: Storage>(mut disk: Disk<S>, options: LogOptions, listing: Listing) 
         salt: options.salt,
     };
     let active = make_segment(&mut disk, header, None)?;
+
     let mut log = Log {
         disk,
         options,
@@ -229,6 +232,7 @@ fn create<S: Storage>(mut disk: Disk<S>, options: LogOptions, listing: Listing) 
         failure: None,
     };
     log.make_reserve()?;
+
     let report = RecoveryReport { created: true, segments: 1, ignored: listing.ignored, ..RecoveryReport::default() };
     Ok((log, report))
 }
@@ -273,6 +277,7 @@ fn read_segment<S: Storage>(
             Ok(outline)
         }
     };
+
     let scan = SegmentScan { file: file.name.clone(), generation, outline };
     Ok(Segment { file, scan, note, from_copy, lost })
 }

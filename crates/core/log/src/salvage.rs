@@ -192,10 +192,12 @@ impl Scan {
         let generation = header.generation;
         self.salt.get_or_insert(header.salt);
         self.durable = self.durable.max(header.durable());
+
         let outline = Outline::read(&mut window, header, &mut |_| {})?;
         if self.is_premature(&outline) {
             return Ok(());
         }
+
         let expected = match self.due {
             Some(due) => due == (generation, header.first, header.previous),
             None if self.oldest == 1 => (generation, header.first, header.previous) == (1, 1, 0),
@@ -204,6 +206,7 @@ impl Scan {
         if !expected || self.ended {
             self.record_gap();
         }
+
         self.durable = self.durable.max(outline.durable());
         // A failing disk may return less on this second pass. So continue with this pass's result, which matches the
         // visited records.
@@ -212,6 +215,7 @@ impl Scan {
         self.ended = false;
         self.sealed = outline.stop == Stop::Sealed;
         self.mark = None;
+
         match outline.stop {
             Stop::Sealed => {}
             Stop::Marked if outline.evidence.durable < outline.next => {
@@ -220,6 +224,7 @@ impl Scan {
             // A mark here is stale: the batch that should have overwritten it never reached the disk.
             Stop::Marked | Stop::Broken(_) => self.search(&mut window, &header, outline.position, visit)?,
         }
+
         // A truncated file may have lost records, unless its mark is in the remaining part.
         if (window.length() as u64) < header.size && !self.ended {
             self.record_gap();
@@ -270,6 +275,7 @@ impl Scan {
                 position += next_candidate(bytes, header);
                 continue;
             };
+
             self.durable = self.durable.max(found.durable);
             if found.kind == RecordKind::Mark {
                 self.end_at_mark(bytes, header);
@@ -285,9 +291,11 @@ impl Scan {
                 let body = &bytes[RECORD_HEADER_LENGTH..][..found.length as usize];
                 self.visit_record(&Link { offset: position, header: found, body }, visit);
             }
+
             position += size;
             read_to = position;
         }
+
         // An unreadable block after the last intact record may hold more records, unless a mark or a seal was found.
         let end_lost = !self.ended && !self.sealed && content.lost().from(read_to).is_some();
         if self.durable > self.highest_sequence || end_lost {

@@ -106,23 +106,27 @@ impl<F> Scrub<F> {
             Ok(progress) => progress,
         };
         let Progress { header, rest, begin, next, chain } = progress;
+
         let from = rest.len();
         let end = *begin + from as u64;
         let count = usize::try_from(header.size.saturating_sub(end)).unwrap_or(usize::MAX).min(PIECE);
         rest.resize(from + count, 0);
         Disk { storage }.read_at(&self.file, end, &mut rest[from..])?;
+
         let mut walk = Walk::resume(rest, *header, *next, *chain);
         while count == 0 || holds_whole(&rest[walk.position..], header) {
             if walk.next > self.durable.0 || walk.next().is_none() {
                 break;
             }
         }
+
         let position = walk.position;
         let stop = walk.stop;
         *next = walk.next;
         *chain = walk.chain;
         rest.drain(..position);
         *begin += position as u64;
+
         Ok(match stop {
             None if *next > self.durable.0 => Step::Whole,
             None => Step::Read(count),

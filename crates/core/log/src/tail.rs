@@ -76,6 +76,7 @@ impl Outline {
         })?;
         let Cursor { position, next, chain } = cursor;
         let stop = stop.expect("a walk ends with a reason");
+
         let (evidence, written) = match stop {
             Stop::Sealed => (Evidence::default(), 0),
             Stop::Marked | Stop::Broken(_) => Evidence::at_or_after(content, &header, position)?,
@@ -84,6 +85,7 @@ impl Outline {
             (Stop::Broken(_), Some(from)) => Stop::Broken(Fault::Lost { from: from as u64 }),
             (stop, _) => stop,
         };
+
         let durable = durable.max(evidence.durable);
         Ok(Outline { header, position, next, chain, stop, evidence, written, durable, oldest })
     }

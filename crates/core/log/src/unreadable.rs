@@ -49,10 +49,12 @@ pub(crate) fn read_around_bad_blocks<S: Storage>(
     buffer: &mut [u8],
 ) -> Result<Lost, StorageError> {
     let Err(failure) = disk.read_at(file, start as u64, buffer) else { return Ok(Lost::default()) };
+
     let end = start + buffer.len();
     let mut blocks: Vec<Range<usize>> =
         (start..end).step_by(BLOCK).map(|begin| begin..end.min(begin + BLOCK)).collect();
     let within = |block: &Range<usize>| block.start - start..block.end - start;
+
     let length = disk.length(file)?.min(LogOptions::SEGMENT_SIZE_MAX);
     let mut readable = None;
     let mut other = [0; BLOCK];
@@ -62,6 +64,7 @@ pub(crate) fn read_around_bad_blocks<S: Storage>(
         if blocks.is_empty() {
             return Ok(Lost::default());
         }
+
         // Check that another block is readable. If the whole disk has failed meanwhile, these blocks are not lost.
         readable =
             readable.or_else(|| (0..length).step_by(BLOCK).find(|&at| disk.read_at(file, at, &mut other).is_ok()));
@@ -69,6 +72,7 @@ pub(crate) fn read_around_bad_blocks<S: Storage>(
         disk.drop_cache(file)?;
         disk.read_at(file, readable, &mut other)?;
     }
+
     blocks.iter().for_each(|block| buffer[within(block)].fill(0));
     Ok(Lost(blocks))
 }

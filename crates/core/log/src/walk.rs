@@ -61,6 +61,7 @@ impl<'a> Walk<'a> {
         let SegmentHeader { generation, salt, .. } = self.header;
         let (header, checksum) =
             RecordHeader::decode(self.bytes, self.position, generation, salt).ok_or(Stop::Broken(Fault::NoRecord))?;
+
         if header.kind == RecordKind::Mark && header.previous == self.chain && header.sequence == self.next - 1 {
             return Err(Stop::Marked);
         }
@@ -70,6 +71,7 @@ impl<'a> Walk<'a> {
         if header.previous != self.chain || header.kind == RecordKind::Mark {
             return Err(Stop::Broken(Fault::Unchained));
         }
+
         let size = usize::try_from(record_size(u64::from(header.length))).unwrap_or(usize::MAX);
         let end = self.position.saturating_add(size);
         let length = header.length as usize;
@@ -81,6 +83,7 @@ impl<'a> Walk<'a> {
         if header.body != body_checksum(salt, &[padded]) {
             return Err(Stop::Broken(Fault::Body));
         }
+
         let link = Link { offset: self.position, header, body: &padded[..length] };
         let possible = header.kind != RecordKind::Purge
             || length == 8 && purged_before(&link).is_some_and(|oldest| (1..=generation).contains(&oldest));

@@ -103,11 +103,13 @@ pub fn encode_records(write: Write<Batch>, bytes_max: usize) -> Vec<(Write<Batch
             fits
         });
         let fitting = fitting.count();
+
         if fitting == rest.append.len() {
             let record = encode_record(&rest);
             records.push((rest, record));
             return records;
         }
+
         let append = rest.append.part(fitting..);
         rest.append = rest.append.part(..fitting);
         let last = rest.append.last().expect("at least one entry fits");

@@ -270,6 +270,7 @@ fn write_envelope(writer: &mut Writer, envelope: &Envelope<Batch>) {
     writer.u64(envelope.from.0);
     writer.u64(envelope.to.0);
     writer.u64(envelope.term.0);
+
     match &envelope.message {
         Message::PreVote { last } => {
             writer.u8(1);
@@ -319,6 +320,7 @@ fn read_envelope(reader: &mut Reader) -> Option<Envelope<Batch>> {
     let from = reader.node()?;
     let to = reader.node()?;
     let term = Term(reader.u64()?);
+
     let message = match reader.u8()? {
         1 => Message::PreVote { last: reader.log_id()? },
         2 => {
@@ -345,6 +347,7 @@ fn read_envelope(reader: &mut Reader) -> Option<Envelope<Batch>> {
         // 13, 14 and 15 are reserved: older releases decode them, and none sends them.
         _ => return None,
     };
+
     Some(Envelope { from, to, term, message })
 }
 

@@ -105,6 +105,7 @@ impl Shared {
     ) -> Arc<Shared> {
         let hub = Hub::new(view.revision(), limits.mailbox_changes, assured_bytes(&limits) / 8);
         let hub = Arc::new(if limits.is_memory_tight() { hub.with_half_limit() } else { hub });
+
         Arc::new(Shared {
             inbox,
             view: ArcSwap::from_pointee(view),
@@ -315,6 +316,7 @@ impl Handle {
             self.abort_stream(stream);
             return Pending::failed(Failure::NotApplied(Reason::NoLeader));
         }
+
         let limit = self.shared.limits.request_bytes;
         if request.len() > limit {
             let bytes = request.len() as u64;
@@ -323,6 +325,7 @@ impl Handle {
             self.note_limit("limits.request_bytes");
             return Pending::failed(Failure::NotApplied(Reason::TooLarge { bytes, limit }));
         }
+
         let weight = request.len();
         let event = |tag| Event::Submit { tag, protocol, client: self.share.number(), stream, request };
         let pending = self.post(weight, event, |answer, view| match answer {

@@ -144,6 +144,7 @@ impl Hub {
                 },
                 changed = published.changed() => if changed.is_err() { return },
             }
+
             // Use the view from the channel. A newer one may exist, but its replies may not be sent yet.
             let view = published.borrow_and_update().clone();
             for group in self.note_revision(&view) {

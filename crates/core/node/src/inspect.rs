@@ -107,6 +107,7 @@ pub fn inspect_log(
 ) -> io::Result<LogSummary> {
     let tables: Vec<TableSpec> = protocols.iter().flat_map(|protocol| protocol.tables()).copied().collect();
     let mut folder = Folder::inspect(&data.join("log")).map_err(io::Error::other)?;
+
     let mut not_understood = 0;
     let mut breaks = BTreeMap::new();
     let summary = inspect(&mut folder, |finding| {
@@ -120,12 +121,14 @@ pub fn inspect_log(
         visit(line);
     });
     let summary = summary.map_err(io::Error::other)?;
+
     // List the intact records after damage and in the segments that a repair has kept. A running member may remove
     // those files meanwhile.
     for file in segment_files(&mut folder).unwrap_or_default() {
         let Some(&offset) = breaks.get(&file.name).filter(|_| file.is_aside || summary.refusal.is_some()) else {
             continue;
         };
+
         let mut show = |place: Place, record: Record| {
             let line = describe_record(RecordKind::Data, &record.bytes, &tables);
             visit(LogLine {
@@ -141,6 +144,7 @@ pub fn inspect_log(
             _ => {}
         }
     }
+
     let identity_refusal = read_identity(&mut folder).err().map(|error| error.to_string());
     Ok(LogSummary {
         segments: summary.segments,
@@ -262,6 +266,7 @@ fn describe_delta(bytes: &[u8], tables: &[TableSpec]) -> Vec<ChangeLine> {
         Ok(delta) => delta,
         Err(malformed) => return vec![damage(malformed.to_string())],
     };
+
     let revision = delta.prepared_on() + u64::from(delta.claims_revision());
     let name = |table: TableId| {
         let known = tables.iter().find(|spec| spec.id == table);
@@ -273,6 +278,7 @@ fn describe_delta(bytes: &[u8], tables: &[TableSpec]) -> Vec<ChangeLine> {
         value: Some(value.to_vec()),
         ..change(what, name(table), escape(key))
     };
+
     let edits = delta.edits().map(|edit| match edit {
         Ok(Edit::Put { table, key, value, .. }) => put("put", table, key, value),
         Ok(Edit::Delete { table, key } | Edit::DeleteKeeping { table, key }) => {

@@ -175,6 +175,7 @@ impl Handle {
         let questions = Arc::clone(&self.shared().questions);
         let (server, mut asked) = mpsc::channel(QUESTIONS_MAX);
         questions.topics().entry(topic).or_default().server = Some(server);
+
         async move {
             let mut tasks = JoinSet::new();
             while let Some((from, number, question)) = asked.recv().await {
@@ -183,6 +184,7 @@ impl Handle {
                     questions.answer(from, topic, number, PeerAnswer::Silent);
                     continue;
                 }
+
                 let questions = Arc::clone(&questions);
                 let answer = answer(from, question);
                 tasks.spawn(async move {
@@ -190,6 +192,7 @@ impl Handle {
                     questions.answer(from, topic, number, answer.map_or(PeerAnswer::Silent, PeerAnswer::Answered));
                 });
             }
+
             // A later call has taken the topic over.
             std::future::pending::<()>().await;
         }

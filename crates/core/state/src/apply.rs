@@ -31,6 +31,7 @@ impl State {
         if delta.prepared_on() != self.revision() {
             return Err(Malformed::OtherRevision { prepared_on: delta.prepared_on(), revision: self.revision() });
         }
+
         let mut revision = self.revision() + u64::from(delta.claims_revision());
         let mut compacted = self.shared_compaction_point();
         let mut own_points = [0; TableId::GROUPS];

@@ -42,6 +42,7 @@ impl Bulk {
         if rows.saturating_add(state.bytes() / BYTES_PER_ROW) < most {
             return Part { rows, cost: rows };
         }
+
         let take = |next_cost: &mut dyn FnMut() -> Option<u64>| {
             let mut part = Part::default();
             while part.rows < rows && part.cost < most {
@@ -50,6 +51,7 @@ impl Bulk {
             }
             part
         };
+
         // These reads do not count as work, because the deletion reads and counts the same rows.
         work::uncounted(|| match self {
             Bulk::Following { table, first, .. } => {

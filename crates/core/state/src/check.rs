@@ -40,6 +40,7 @@ impl State {
                     attached += 1;
                 }
             }
+
             assert_eq!(
                 (table.bytes, table.key_copy_bytes),
                 (bytes, copies),
@@ -47,6 +48,7 @@ impl State {
                 spec.name
             );
         }
+
         let counted = || self.tables().iter().filter(|table| !table.id.is_decision_table());
         let rows = counted().map(|table| table.rows.len()).sum();
         let bytes = counted().map(|table| table.bytes).sum();
@@ -56,6 +58,7 @@ impl State {
             Size { rows, bytes, key_copy_bytes },
             "the total size of the tables is miscounted"
         );
+
         assert_eq!(
             self.lease_store().attached_len(),
             attached,

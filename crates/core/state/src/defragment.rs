@@ -23,6 +23,7 @@ impl State {
     pub fn defragment(&mut self, pass: &mut Defragmentation, bytes: usize) -> bool {
         let Some(table) = self.specs().get(pass.table).map(|spec| spec.id) else { return false };
         let compacted = self.compacted_of(table);
+
         let mut copies = Vec::new();
         let mut cost = 0;
         let after = pass.after.take();
@@ -41,9 +42,11 @@ impl State {
             }
         }
         drop(rows);
+
         for (key, copy) in copies {
             self.replace_row(table, &key, copy);
         }
+
         pass.table += usize::from(pass.after.is_none());
         true
     }

@@ -307,9 +307,11 @@ impl Feed {
             self.weight_compacted = self.weight;
             self.weight_at_point = weight;
         }
+
         self.steps += changes.len() as u64 + 1;
         // Reclaiming visits each change of a full part twice: to free the replaced version, and to free the change.
         self.steps += parts.iter().map(|part| 2 * part.len() as u64).sum::<u64>();
+
         let mut parts = parts.into_iter();
         let (first, others) = match parts.next() {
             None => (Packed::new(changes), None),
@@ -320,6 +322,7 @@ impl Feed {
             }
         };
         let entry = FeedEntry { time_milliseconds, weight_through: self.weight, first, others };
+
         let before = self.newest.replace(revision);
         assert!(before < self.newest, "revision {revision} follows revision {before:?} in the feed");
         self.entries.push(revision, entry);
@@ -402,6 +405,7 @@ impl Feed {
                 self.progress = Progress { revision: compacted, changes: 0 };
                 break;
             };
+
             if revision > self.progress.revision {
                 let here = (entry.len() - self.progress.changes).min(budget - used);
                 let mut changes = entry.changes_from(self.progress.changes);
@@ -418,6 +422,7 @@ impl Feed {
             if revision == compacted {
                 break;
             }
+
             // Free the further parts first, from the last one. Each step frees at least one, to make progress.
             let parts = entry.others().len();
             let freed = parts.min((budget - used).div_ceil(PART_CHANGES).max(1));
@@ -429,6 +434,7 @@ impl Feed {
             dropped += 1;
             used += 1;
         }
+
         self.entries.drop_oldest(dropped, shortened);
         used
     }

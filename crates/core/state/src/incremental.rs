@@ -52,6 +52,7 @@ impl IncrementalApply {
                     continue;
                 }
             }
+
             let mut applying = match self.applying.take() {
                 Some(applying) => applying,
                 None => Applying::begin(&mut self.state, delta)?,

@@ -212,16 +212,19 @@ impl Table {
             after.insert(Row::build(header, value)).clone()
         });
         let after = after.expect("a put makes its row");
+
         self.count(key, &after);
         if let Some(before) = &before {
             self.uncount(key, before);
             assert!(before.modified() <= revision, "a row is from revision {}, after {revision}", before.modified());
         }
+
         if let Some(past) = &mut self.past
             && before.as_ref().is_none_or(|before| is_indexed(before, earlier_changes))
         {
             past.superseded_by_put(key, before.as_ref(), revision);
         }
+
         Replaced { before, after }
     }
 

@@ -187,6 +187,7 @@ impl<'a> Records<'a> {
                 Order::Descending => page.elements - 1 - *read,
             };
             *read += 1;
+
             if !page.is_branch {
                 break element;
             }
@@ -194,6 +195,7 @@ impl<'a> Records<'a> {
             let child = page.child(element);
             self.descend(parent, child)?;
         };
+
         let (page, _) = self.path.last().expect("the loop ends at a leaf");
         let found = page.leaf_element(element).map_err(|problem| self.file.damaged(page.number, problem))?;
         let key = &page.bytes[found.key.clone()];
@@ -204,6 +206,7 @@ impl<'a> Records<'a> {
         if !in_order {
             return Err(self.file.damaged(page.number, format!("the key of record {element} is out of order")));
         }
+
         let before = self.before.get_or_insert_default();
         before.clear();
         before.extend_from_slice(key);
@@ -241,6 +244,7 @@ fn newest_meta(file: &File) -> io::Result<Result<Meta, String>> {
             second
         }
     };
+
     Ok(match (first, second) {
         (MetaPage::Meta(first), MetaPage::Meta(second)) if second.transaction > first.transaction => Ok(second),
         (MetaPage::Meta(meta), _) | (_, MetaPage::Meta(meta)) => Ok(meta),

@@ -254,6 +254,7 @@ impl OpenPage {
         let overflow = u32::try_from(bytes.div_ceil(PAGE_BYTES) - 1).expect("a page has few records");
         let mut written = Vec::with_capacity(bytes);
         PageHeader { page, kind, elements, overflow }.write(&mut written);
+
         // Where the content of the next element begins, in the page.
         let mut begin = HEADER_BYTES + self.elements.len() * ELEMENT_BYTES;
         for element in self.elements {
@@ -274,6 +275,7 @@ impl OpenPage {
                 }
             }
         }
+
         written.extend_from_slice(&self.content);
         write_padded(to, &written)
     }

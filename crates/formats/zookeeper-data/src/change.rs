@@ -138,6 +138,7 @@ impl NodeChange {
             NodeChange::ChildDeleted => 6,
             NodeChange::BuiltIn => 7,
         });
+
         match self {
             NodeChange::Found(ChangingNode { data, access, numbers }) => {
                 record.extend(numbers.encode());

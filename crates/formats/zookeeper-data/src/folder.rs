@@ -139,6 +139,7 @@ impl ServerFolder {
         if snapshot > known {
             return Ok(None);
         }
+
         let mut is_found = snapshot == known || (known & COUNTER == 0 && self.epoch_zxid()? >= known);
         let logs = list(&self.logs, LOG)?;
         let first = logs.iter().rposition(|(begin, _)| *begin <= known).unwrap_or_default();
@@ -188,6 +189,7 @@ fn read_files(data: PathBuf, logs: Option<&Path>, scratch: &Scratch) -> Result<S
     if snapshots.is_empty() && logs.is_empty() {
         return Err(DataError::Empty(data));
     }
+
     snapshots.reverse();
     let mut skipped = Vec::new();
     for (zxid, file) in &snapshots {
@@ -209,11 +211,13 @@ fn read_files(data: PathBuf, logs: Option<&Path>, scratch: &Scratch) -> Result<S
             Err(error) => return Err(error),
         }
     }
+
     // Without a snapshot, the logs have to begin with the server's first transaction.
     let begins_with_logs = logs.first().is_some_and(|(zxid, _)| *zxid & COUNTER <= 1);
     if !begins_with_logs && !skipped.is_empty() {
         return Err(skipped.remove(0));
     }
+
     let mut collector = Collector::new(scratch).map_err(DataError::Scratch)?;
     collector.built_in().map_err(DataError::Scratch)?;
     replay(&mut collector, &logs)?;

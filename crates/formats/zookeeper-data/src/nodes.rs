@@ -205,6 +205,7 @@ impl Reading<'_> {
             return Ok(());
         }
         self.end_with_session(key, &mut node, u64::MAX);
+
         let path = path_of(key);
         let children = self.parents.remove(&path).unwrap_or_default();
         let orphan = |children: Children| {
@@ -215,6 +216,7 @@ impl Reading<'_> {
         while let Some(passed) = self.parents.last_entry().filter(|above| *above.key() > path) {
             orphan(passed.remove()).map_or(Ok(()), Err)?;
         }
+
         let Some(mut node) = node else { return orphan(children).map_or(Ok(()), Err) };
         node.lose_child(children.deleted_zxid);
         let ChangingNode { data, access, mut numbers } = node;
@@ -222,6 +224,7 @@ impl Reading<'_> {
             return Err(DataError::Inconsistent { path, problem: "its access list is missing" });
         };
         self.sum = self.sum.wrapping_add(digest::of_parts(&path, data.as_deref(), &numbers));
+
         let above = self.parents.entry(parent(&path).to_owned()).or_default();
         let lifetime = Lifetime::of(numbers.owner, &self.of.sessions);
         if matches!(lifetime, Lifetime::Session(session) if !self.of.sessions.contains_key(&session)) {
@@ -230,6 +233,7 @@ impl Reading<'_> {
             self.ended += 1;
             return Ok(());
         }
+
         if children.is_one_left_out {
             numbers.children_zxid = numbers.children_zxid.max(self.of.zxid);
         }
@@ -241,6 +245,7 @@ impl Reading<'_> {
             above.subtree_bytes += subtree_bytes;
             above.example.clone_from(&path);
         }
+
         self.nodes += 1;
         let node = Znode { data, access, numbers };
         (self.take)(ServerNode { path, node, lifetime, children: children.count, subtree_nodes, subtree_bytes })

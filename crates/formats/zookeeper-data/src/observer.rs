@@ -155,6 +155,7 @@ impl Observer {
         send(&mut self.output, OBSERVER, 0, &about)?;
         self.epoch_zxid = Packet::expect(&mut self.input, LEADER)?.zxid;
         send(&mut self.output, EPOCH_ACKNOWLEDGEMENT, known.unwrap_or_default(), &NONE.to_be_bytes())?;
+
         let begin = Packet::read(&mut self.input)?;
         let mut catch_up = match begin.kind {
             SNAPSHOT => {
@@ -168,6 +169,7 @@ impl Observer {
             TRUNCATE if known.is_some() => return Ok(None),
             _ => return Err(begin.unexpected()),
         };
+
         // A tree holds parts of later transactions, as a snapshot does. They all come before the leader calls the copy up to date.
         while let Some(transaction) = self.next_committed()? {
             match &mut catch_up {

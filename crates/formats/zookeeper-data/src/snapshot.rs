@@ -54,9 +54,11 @@ fn read<R: Read>(input: &mut JuteReader<R>, collector: &mut Collector) -> io::Re
         _ => return Err(invalid("the version of the snapshot is wrong")),
     }
     input.long()?;
+
     collector.sessions = read_sessions(input)?;
     read_nodes(input, |path, node| collector.found(&path, node))?;
     read_seal(input)?;
+
     let mut digest = None;
     let mut reaches = 0;
     let mut rest = input.rest(2 * SEAL_BYTES + DIGEST_BYTES + ZXID_BYTES)?;
@@ -77,6 +79,7 @@ fn read<R: Read>(input: &mut JuteReader<R>, collector: &mut Collector) -> io::Re
         let part = take_sealed(input, &mut rest, ZXID_BYTES)?;
         reaches = reaches.max(JuteReader::new(&part[..]).long()?.cast_unsigned());
     }
+
     match rest.len() {
         0 => Ok(Snapshot { digest, reaches }),
         length => Err(invalid(format!("{length} unknown bytes follow the seal"))),

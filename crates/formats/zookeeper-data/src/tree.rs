@@ -292,12 +292,14 @@ impl DataTree {
                 if !self.count_creation(&path, parent_children_created, zxid) {
                     return;
                 }
+
                 let access = self.share(access);
                 if self.nodes.contains_key(&path) {
                     self.change(&path, |node| node.access = access);
                     self.without_access.remove(&path);
                     return;
                 }
+
                 let owner = match lifetime {
                     NewLifetime::Session => session,
                     NewLifetime::Other(lifetime) => lifetime.owner(),

@@ -143,6 +143,7 @@ impl Listing {
                 finish(&self.0, began, Err(error));
             }
         }
+
         let mut changes = self.0.subscribe();
         drop(timeout(wait, changes.wait_for(|latest| !latest.is_under_way)).await);
         self.0.borrow().content.clone()

@@ -69,6 +69,7 @@ impl Admin {
         let caller = self.caller(origin, headers);
         let accounts = &self.access.accounts;
         let Some((name, password)) = basic_credentials(headers).filter(|_| accounts.exist()) else { return Ok(caller) };
+
         if self.access.acceptor.is_some() && !origin.is_encrypted && !origin.is_local {
             caller
                 .audit(Kind::Refusal)
@@ -78,6 +79,7 @@ impl Admin {
             let why = "password sent without TLS: use --admin-ca FILE, or HTTPS. Change that password\n";
             return Err((StatusCode::FORBIDDEN, why).into_response());
         }
+
         let sent = Some((name.as_bytes(), password.as_bytes()));
         self.logins.turn(origin.address.ip(), sent).await;
         let Some(account) = accounts.find(&name, &password) else {
@@ -87,6 +89,7 @@ impl Admin {
             let why = "wrong user or password: see admin.operators_file and admin.readers_file of this member\n";
             return Err((StatusCode::UNAUTHORIZED, why).into_response());
         };
+
         if !origin.has_logged_in.swap(true, Ordering::Relaxed) {
             caller.audit(Kind::Login).user(&name).operation("login").end(Outcome::Ok);
         }

@@ -140,6 +140,7 @@ pub async fn respond(
     let (mut requests, connection) = http1::handshake(stream).await.with_context(failed)?;
     // It ends with the answer, and its errors are those of the answer.
     tokio::spawn(connection);
+
     let request = match authentication.map(|sent| sent.credentials) {
         Some(Credentials::Account(basic, _)) => request.header(header::AUTHORIZATION, basic),
         _ => request,
@@ -147,6 +148,7 @@ pub async fn respond(
     // By this version the admin address knows that no browser asks.
     let request = request.version(Version::HTTP_10).header(header::HOST, address).body(Full::new(body.into()))?;
     let answer = requests.send_request(request).await.with_context(failed)?;
+
     let status = answer.status();
     if status != StatusCode::OK {
         let reason = read(address, answer.into_body()).await?;

@@ -51,6 +51,7 @@ impl ClientsReport {
             connections_refused: slots.evictions(),
             ..Usage::default()
         };
+
         let mut clients = BTreeMap::new();
         for ProtocolOptions { id: protocol, scope, .. } in admin.all_protocols() {
             let connections = scope.connections.open() as u64;
@@ -61,6 +62,7 @@ impl ClientsReport {
         for shared in admin.front_ends().filter_map(|one| one.shared) {
             clients.insert(shared.name, with_work((shared.protocol)().id(), Usage::default()));
         }
+
         // The requests of a service count for the protocol that holds its data.
         for service in admin.slots.iter().filter(|slot| slot.protocol.is_none()) {
             clients.insert(service.name(), Usage { panics: service.scope.panic_count(), ..Usage::default() });
@@ -68,15 +70,18 @@ impl ClientsReport {
         let import = &admin.import_scope;
         let usage = Usage { panics: import.panic_count(), ..Usage::default() };
         clients.insert(import.name, with_work(frontend::live::PROTOCOL, usage));
+
         // The admin address charges the share of the member's first handle, which belongs to no protocol.
         clients.insert(ADMIN, with_memory(ProtocolId(0), of_port(&admin.connections)));
         clients.extend(admin.peer_handshakes.get().map(|slots| (PEER, of_port(slots))));
+
         let mut limit_refusals = BTreeMap::new();
         for protocol in admin.all_protocols() {
             for refusal in crate::refusals::all(member, protocol) {
                 *limit_refusals.entry((protocol.scope.name, refusal.limit)).or_insert(0_u64) += refusal.total;
             }
         }
+
         ClientsReport {
             clients,
             limit_refusals,

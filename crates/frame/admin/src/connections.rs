@@ -72,6 +72,7 @@ pub(crate) async fn serve(listener: TcpListener, server: Server) {
             // At `[::]`, the limits for each IPv6 network would count all IPv4 clients as one.
             let client = SocketAddr::new(client.ip().to_canonical(), client.port());
             while connections.try_join_next().is_some() {}
+
             let server = Arc::clone(&server);
             let slot = Arc::new(server.admin.connections.take(client.ip()).await);
             connections.spawn(async move {
@@ -86,10 +87,12 @@ pub(crate) async fn serve(listener: TcpListener, server: Server) {
             });
         }
     };
+
     tokio::select! {
         () = accept => {}
         () = wait_for_shutdown(server.stop.clone()) => {}
     }
+
     drop(listener);
     while connections.join_next().await.is_some() {}
 }
@@ -115,11 +118,13 @@ impl Server {
             wire = timeout(self.admin.timeout, self.handshake(socket)) => wire??,
             () = wait_for_shutdown(self.stop.clone()) => return Ok(()),
         };
+
         let is_encrypted = matches!(wire, MaybeTls::Encrypted(_));
         // The handshake has checked the certificate. Only the acceptor for accounts takes a client without one.
         let name = wire.peer().map(|peer| peer.common_name.unwrap_or_default());
         let certificate = name.or_else(|| (is_encrypted && self.admin.access.acceptor.is_none()).then(String::new));
         let origin = &Origin { address, certificate, is_encrypted, is_local, has_logged_in: false.into() };
+
         let service = hyper::service::service_fn(|request: Request<Incoming>| async move {
             slot.touch();
             let response = self.answer(request, origin).await;
@@ -130,6 +135,7 @@ impl Server {
         // An answer then waits in its own buffer, which is charged, and not in a copy.
         builder.writev(true);
         let mut connection = std::pin::pin!(builder.serve_connection(TokioIo::new(wire), service));
+
         tokio::select! {
             ended = connection.as_mut() => return ended.map_err(io::Error::other),
             () = wait_for_shutdown(self.stop.clone()) => connection.as_mut().graceful_shutdown(),
@@ -176,6 +182,7 @@ impl Server {
             Ok(role) => role,
             Err(refusal) => return refusal,
         };
+
         let limit = match mount {
             Some((_, mount)) => mount.body_limit(&head).max(UNCHARGED_BYTES),
             None => self.admin.body_bytes_max(role),
@@ -185,6 +192,7 @@ impl Server {
         if bytes > UNCHARGED_BYTES && member.is_none() {
             return starting(&self.admin);
         }
+
         let read = async {
             let charge = match member.filter(|_| bytes > UNCHARGED_BYTES) {
                 // The pieces, and their copy in one buffer.
@@ -199,11 +207,13 @@ impl Server {
             return (StatusCode::REQUEST_TIMEOUT, why).into_response();
         };
         let _charge = charge.filter(|_| read.is_ok());
+
         if read.is_err() && mount.is_some() && limit > UNCHARGED_BYTES {
             // A browser shows no answer if the connection closes during its upload.
             let discard = async { while let Some(Ok(_)) = body.frame().await {} };
             timeout(self.admin.timeout, discard).await.ok();
         }
+
         // The page refuses a body that is too large in its own words.
         let failed = |error: axum::BoxError| Body::from_stream(tokio_stream::once(Err::<Bytes, _>(error)));
         let mut router = mount.map_or(&self.router, |(pages, _)| pages).clone();

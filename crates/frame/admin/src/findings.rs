@@ -84,6 +84,7 @@ pub(crate) fn problems<'a>(findings: impl IntoIterator<Item = &'a FindingReport>
         Problem::warning(CLOCK_SKEW, "clocks that differ from the leader's", "Synchronize the clocks with NTP."),
         Problem::warning(FREQUENT_ELECTIONS, "members that see frequent elections", "`conclave why` names the causes."),
     ];
+
     let cases: std::collections::BTreeSet<_> = findings.into_iter().map(|case| (&case.kind, &case.subject)).collect();
     for problem in &mut problems {
         for (kind, subject) in &cases {

@@ -62,11 +62,13 @@ pub(crate) async fn order(
         return refusal(&format!("a change is larger than limits.request_bytes = {limit}: raise it on all members"))
             .into_response();
     };
+
     if let Some(protocol) = live::load::begun_by(&order)
         && let Err(answer) = crate::load::admit(handle, protocol).await
     {
         return answer;
     }
+
     let audit = live::audited(&order).map_or_else(Audit::default, |(id, operation)| {
         let protocol = shared.admin.all_protocols().find(|protocol| protocol.id == id);
         let name = protocol.map_or_else(|| format!("protocol {}", id.0), |protocol| protocol.front_end.name.to_owned());
@@ -75,6 +77,7 @@ pub(crate) async fn order(
     let decided =
         handle.submit(live::PROTOCOL, StreamId::NONE, crate::load::exempt(&shared.admin, handle, order)).await;
     audit.decided(&decided, |reply| !live::is_refusal(&reply.bytes));
+
     match decided {
         Ok(reply) => reply.bytes.into_response(),
         // The same order would be refused again until an operator acts.

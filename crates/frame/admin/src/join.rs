@@ -53,12 +53,14 @@ pub(crate) async fn answer(
     if let Some(text) = take_over::refusal_of_joins(&shared.admin).await {
         return Json(Answered { is_leader: false, text, leader: None }).into_response();
     }
+
     let Asked { ensemble, number, name, peer, client, priority, is_refused } = asked;
     let member = MemberAddress { id: NodeId(number), name: name.clone(), peer: peer.clone(), client, priority };
     let answer = match handle.answer_join(JoinRequest { ensemble, member, is_refused }).await {
         Ok(answer) => answer,
         Err(failure) => return Failed::from(failure).into_response(),
     };
+
     let (operation, leader) = match &answer {
         JoinAnswer::Adding => (Some("member join"), None),
         JoinAnswer::Replacing => (Some("member replace"), None),
@@ -68,6 +70,7 @@ pub(crate) async fn answer(
     if let Some(operation) = operation {
         caller.audit(Kind::Admin).operation(operation).subjects([&name, &peer]).end(Outcome::Ok);
     }
+
     let is_leader = !matches!(answer, JoinAnswer::NotLeader(_));
     Json(Answered { is_leader, text: answer.to_string(), leader }).into_response()
 }
@@ -120,6 +123,7 @@ async fn ask_all(
         let credentials = credentials.cloned();
         requests.spawn(async move { (ask(&address, &asked, credentials.as_ref()).await, address) });
     }
+
     let mut reasons = BTreeMap::new();
     while let Some(Ok((answer, address))) = requests.join_next().await {
         let reason = match answer {
@@ -135,6 +139,7 @@ async fn ask_all(
         };
         reasons.insert(address, reason);
     }
+
     format!("no leader has taken the request to join ({})", reasons.into_values().collect::<Vec<_>>().join("; "))
 }
 

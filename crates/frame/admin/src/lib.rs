@@ -294,6 +294,7 @@ pub async fn serve(
     let router = routes::router(&Arc::new(shared));
     let mount = mount.map(|mount| (mount.pages(), mount));
     let security = connections::Security::Members;
+
     let sliding = activity::slide_window(Arc::clone(&admin));
     let measuring = host::measure(Arc::clone(&admin));
     let comparing = comparison::run(Arc::clone(&admin));

@@ -45,6 +45,7 @@ pub(crate) async fn show(State(shared): State<Arc<Shared>>) -> Response {
         Ok(view) => view,
         Err(unconfirmed) => return (StatusCode::SERVICE_UNAVAILABLE, format!("{unconfirmed}\n")).into_response(),
     };
+
     let holdings = |data: &frontend::Dataset| {
         (data.name.to_owned(), DataUsage::of(&view, data.protocol.id(), data.protocol.tables(), data.load_rules))
     };
@@ -55,6 +56,7 @@ pub(crate) async fn show(State(shared): State<Arc<Shared>>) -> Response {
     let freed = |data: &frontend::Dataset| {
         (data.name.to_owned(), freed_bytes(&view, data, &quota).saturating_sub(versions(data)))
     };
+
     let quotas = handle.limits().protocol_quotas.iter();
     let report = LoadReport {
         quota_reserve_bytes: quota.reserve_bytes,

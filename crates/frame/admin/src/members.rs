@@ -261,6 +261,7 @@ pub(crate) fn report(handle: &Handle, members: &Members, about: Option<NodeId>) 
         client: entry.address.client.clone(),
         added_unix_milliseconds: entry.added_unix_milliseconds,
     };
+
     MembersReport {
         ensemble: status.ensemble.clone(),
         ensemble_id: format!("{:016x}", members.ensemble_id),

@@ -159,6 +159,7 @@ impl Overview {
         let is_listed = |id| id == current.id || current.members.iter().any(|member| member.id == id);
         let outsiders: Vec<&Report> =
             ranked.extract_if(.., |(report, _)| !is_listed(report.id)).map(|(report, _)| report).collect();
+
         let voters = || current.members.iter().filter(|member| member.voter);
         let quorum = voters().count() / 2 + 1;
         let members = members(current, answers, &ranked);
@@ -171,6 +172,7 @@ impl Overview {
                 && !is_stalled
                 && !is_catching_up(voter, current, &ranked)
         };
+
         let upgrade_end = |answer: &Answer| answer.report.as_ref().ok()?.upgrade_finishes_unix_milliseconds;
         Some(Overview {
             upgrade_finishes_unix_milliseconds: answers.iter().find_map(upgrade_end),
@@ -246,6 +248,7 @@ fn protocols(current: &Report, ranked: &[(&Report, &Answer)], front_ends: &[&Fro
     for shared in frontend::shared_protocols(front_ends) {
         names.extend(current.protocol_bytes.get(shared.name).filter(|bytes| **bytes > 0).map(|_| shared.name));
     }
+
     let row = |name: &str| {
         let own = || reports.iter().filter(|report| report.name == name);
         let best = own().min_by_key(|report| !has_summary(report));
@@ -272,6 +275,7 @@ fn problems(current: &Report, ranked: &[(&Report, &Answer)], outsiders: &[&Repor
     for report in outsiders.iter().filter(|report| report.applied == 0) {
         open.add(None, &report.name, crate::problems::cannot_join(report).as_slice(), false);
     }
+
     let mut summarised = Vec::new();
     for (report, answer) in ranked {
         let is_current = report.id == current.id;
@@ -286,6 +290,7 @@ fn problems(current: &Report, ranked: &[(&Report, &Answer)], outsiders: &[&Repor
             open.add(Some(&protocol.name), &report.name, &protocol.summary.problems, is_first);
         }
     }
+
     // The findings of all members replace those of the most current one.
     // A member that knows of lost writes takes no entries. Its peers take that for a fault of the network.
     let knows_of_loss = |name: &str| ranked.iter().any(|(report, _)| report.name == name && report.data_loss.is_some());
@@ -298,6 +303,7 @@ fn problems(current: &Report, ranked: &[(&Report, &Answer)], outsiders: &[&Repor
     found.extend(crate::ports::open_steps(ports(ranked)));
     open.0.retain(|open| open.protocol.is_some() || found.iter().all(|found| found.kind != open.problem.kind));
     open.add(None, &current.name, &found, true);
+
     open.0.sort_by_key(|open| (open.problem.severity != Severity::Critical, open.protocol.is_some()));
     open.0
 }
@@ -315,6 +321,7 @@ impl OpenProblems {
                     && open.problem.kind == problem.kind
                     && open.problem.limit == problem.limit
             };
+
             match self.0.iter_mut().find(is_same) {
                 Some(open) => {
                     open.problem.count = open.problem.count.saturating_add(problem.count);

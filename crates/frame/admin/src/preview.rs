@@ -120,6 +120,7 @@ impl Preview {
         let request = Request::of(members, order)?;
         let leader = status.leader.as_deref().filter(|_| status.can_read);
         let leader = leader.ok_or(Failure::NotApplied(Reason::NoLeader))?;
+
         let is_leader = |id: NodeId| members.get(id).is_some_and(|entry| entry.address.name == leader);
         let progress = |id| members.get(id).map(|entry| Progress::of(status, &entry.address.name));
         let before = quorum(&members.list, status);
@@ -143,6 +144,7 @@ impl Preview {
                     }
                     _ => (healthy < needed).then_some(Refused::WouldLoseQuorum { healthy, needed }),
                 };
+
                 let changes_leader = matches!(change, MembershipChange::Remove { id } if is_leader(id));
                 if let MembershipChange::Add { member, learner: false } = change {
                     after.voters.push((member.name, Progress::CaughtUp));
@@ -150,6 +152,7 @@ impl Preview {
                 (after, changes_leader, refusal)
             }
         };
+
         let is_lag_unknown = status.name != leader;
         Ok(Preview { stamp: stamp(members), before, after, changes_leader, is_lag_unknown, refusal })
     }

@@ -27,6 +27,7 @@ pub fn member_problems(report: &Report) -> Vec<Problem> {
     for member in report.members.iter().filter(|member| !member.connected) {
         disconnected.add(|| member.name.clone());
     }
+
     let mut problems = vec![
         own(
             Problem::critical(
@@ -70,6 +71,7 @@ pub fn member_problems(report: &Report) -> Vec<Problem> {
         ),
         disconnected,
     ];
+
     let loss = |what: &String| Problem::critical("data_loss", "members that know of lost writes", what);
     problems.splice(..0, report.data_loss.iter().map(|what| own(loss(what), true)));
     problems.push(own(replaced_state(), report.disk.is_some_and(|disk| disk.has_diverged_state)));
@@ -81,6 +83,7 @@ pub fn member_problems(report: &Report) -> Vec<Problem> {
     problems.push(split_brain(report));
     problems.extend(crate::certificates::expiry(report));
     problems.extend(crate::certificates::refused(report));
+
     problems.retain(|problem| problem.count > 0);
     problems
 }

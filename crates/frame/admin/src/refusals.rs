@@ -26,6 +26,7 @@ fn problem(refusal: &LimitRefusal, connections_remedy: &str, now: Instant) -> Op
     if !refusal.is_recent(now) {
         return None;
     }
+
     let limit = refusal.limit.as_str();
     let step = match limit {
         connection_budget::KEY => connections_remedy.to_owned(),
@@ -35,6 +36,7 @@ fn problem(refusal: &LimitRefusal, connections_remedy: &str, now: Instant) -> Op
         _ => format!("Raise {limit} on all members, or change the client"),
     };
     let advice = format!("{step}. Clients may hide the error. The warning ends an hour after the last refusal.");
+
     let client = |(address, user): &(IpAddr, Option<String>)| match user {
         Some(user) => format!("{address} as {user}"),
         None => address.to_string(),

@@ -378,6 +378,7 @@ fn reason(status: &Status) -> String {
     if status.diverged {
         return "this member's state diverged and is being repaired".to_owned();
     }
+
     let named = |chosen: &dyn Fn(&&node::MemberStatus) -> bool| {
         let names: Vec<&str> = status.members.iter().filter(chosen).map(|member| member.name.as_str()).collect();
         names.join(", ")
@@ -388,6 +389,7 @@ fn reason(status: &Status) -> String {
     if let Some(stall) = &status.stall {
         return receiving(status).map_or_else(|| stall.clone(), |snapshot| format!("{stall}; {snapshot}"));
     }
+
     let Some(leader) = status.leader else {
         let unreached = named(&|member| !member.connected);
         return if unreached.is_empty() {
@@ -396,6 +398,7 @@ fn reason(status: &Status) -> String {
             format!("no leader in term {}; not connected: {unreached}", status.term)
         };
     };
+
     let leader = format!("{} leads in term {}", name_of(status, leader), status.term);
     if disks_stand_against(status) {
         let full = named(&|member| member.disk_full);

@@ -63,6 +63,7 @@ pub(crate) fn router(shared: &Arc<Shared>) -> Router {
         .route("/upgrade", get(upgrade::show))
         .route("/view", get(view::overview))
         .route("/view/{protocol}", get(view::protocol));
+
     let reader = Router::new()
         .route("/clients", get(activity::show_clients))
         .route("/slow", get(activity::show_slow))
@@ -70,6 +71,7 @@ pub(crate) fn router(shared: &Arc<Shared>) -> Router {
         .route("/view/{protocol}/item-clients", get(crate::item_clients::show))
         .route("/view/{protocol}/largest", get(crate::sizes::show))
         .route("/view/{protocol}/resources/{kind}", get(view::resources));
+
     let operator = Router::new()
         .route("/snapshot", get(snapshot::send))
         .route("/upgrade", post(upgrade::order))
@@ -86,10 +88,12 @@ pub(crate) fn router(shared: &Arc<Shared>) -> Router {
         .route("/debug/crash", post(crate::debug::crash))
         .route("/debug/damage", post(crate::debug::damage))
         .route("/debug/panic", post(crate::debug::panic));
+
     let hosts = &shared.admin.hosts;
     let mounted =
         shared.mount.as_ref().map(|mount| mount.operator_routes().route_layer(from_fn(audit))).unwrap_or_default();
     let commands = shared.mount.as_ref().map(|mount| mount.command_routes()).unwrap_or_default();
+
     // Probes and scrapes may use any host name.
     Router::new()
         .route("/", get(index))

@@ -58,12 +58,14 @@ impl Admin {
         let Ok(permit) = Arc::clone(&self.snapshots).try_acquire_owned() else {
             return Err(format!("too many concurrent backups (limit {READERS}): retry later, or use another member"));
         };
+
         let view = match stale {
             true => handle.caught_up().await.map(|()| handle.view()),
             false => handle.confirmed_view().await,
         };
         let view = view.map_err(|unconfirmed| format!("no backup: {unconfirmed}"))?;
         let revision = view.revision();
+
         let own = handle.status().id;
         let (pieces, reader) = mpsc::channel(PIECES);
         let mut blocks = backup::backup_pieces(&view, own);

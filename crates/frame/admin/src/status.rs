@@ -125,6 +125,7 @@ async fn send_changes(
             }
             sent = Some(standing);
         }
+
         tokio::select! {
             changed = changes.changed() => if changed.is_err() { return },
             _ = shutdown.wait_for(|stop| *stop) => return,

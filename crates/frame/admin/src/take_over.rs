@@ -233,6 +233,7 @@ async fn look_for_survivor(admin: &Arc<Admin>, member: &Handle, list: &[Replaced
             // Without the file, a restarted member is fenced only after an election.
             let _ = in_folder(admin, move |data| write(&cluster_file(data), &current, false)).await;
         }
+
         if let Some(own) = &known {
             admin.host.take_over().fences = fences(list, own);
             let ids = list.iter().map(|old| old.cluster.ensemble_id.clone());
@@ -246,6 +247,7 @@ async fn look_for_survivor(admin: &Arc<Admin>, member: &Handle, list: &[Replaced
                 }
             }
         }
+
         sleep(FENCE_INTERVAL).await;
     }
 }

@@ -91,6 +91,7 @@ impl ViewReport {
         for slot in slots {
             requested.push((slot, slot.server().ok().map(|server| (server.kinds, server.summary()))));
         }
+
         let mut protocols = Vec::new();
         for (slot, server) in requested {
             let (state, kinds, mut summary) = match server {
@@ -105,19 +106,23 @@ impl ViewReport {
                     None => (ProtocolState::Closed, &[][..], closed()),
                 },
             };
+
             if let Some(protocol) = &slot.protocol {
                 summary = summary.problem(leader_cannot_reach(member, protocol.id)).problem(slot.scope.paths.problem());
                 summary.problems.extend(crate::refusals::problems(member, protocol));
             }
+
             let name = slot.name().to_owned();
             let title = slot.component.title.to_owned();
             let connections = slot.scope.connections.open() as u64;
             protocols.push(ProtocolReport { name, title, state, connections, summary, kinds });
         }
+
         let status = member.status();
         let mut problems = member_problems(&admin.report_of(member));
         problems.extend(mixed_versions(&status));
         problems.extend((!has_caught_up && status.loss.is_none() && status.term > 0).then(not_caught_up));
+
         // The last snapshot may lack the users that switch a login on.
         let ports =
             admin.access.ports.as_ref().filter(|_| has_caught_up).map(|list| list(&member.view())).unwrap_or_default();
@@ -125,6 +130,7 @@ impl ViewReport {
             [open_beside_guarded(&ports), wide_access(&ports), audit::problem(), credentials::files_without_users()];
         problems
             .extend(of_access.into_iter().chain(credentials::reload_problems()).filter(|problem| problem.count > 0));
+
         ViewReport { member: status.name.clone(), problems, protocols, ports }
     }
 

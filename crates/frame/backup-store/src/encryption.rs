@@ -179,6 +179,7 @@ impl Identities {
         if !head.windows(HEADER_END.len()).any(|window| window == HEADER_END) {
             return Err(invalid(DAMAGED));
         }
+
         let opening = Opening { keys: &self.0, name: RefCell::new(None) };
         let opened = Decryptor::new(Cursor::new(head).chain(source))
             .and_then(|decryptor| decryptor.decrypt(std::iter::once(&opening as &dyn Identity)));
@@ -187,6 +188,7 @@ impl Identities {
             DecryptError::Io(error) => explained(error),
             _ => invalid(DAMAGED),
         })?;
+
         match (name, opening.name.take()) {
             (Some(wanted), Some(found)) if wanted != found => {
                 Err(invalid(&format!("it was written as {found}, and has been renamed or swapped")))

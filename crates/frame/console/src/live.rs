@@ -86,14 +86,17 @@ pub(crate) async fn follow(State(streams): State<Streams>, request: Request, nex
     let Some(uri) = without_mark(request.uri()).filter(|_| request.method() == Method::GET) else {
         return next.run(request).await;
     };
+
     let source = Source { request: request.into_parts().0, uri, next };
     let mut response = source.render().await;
     let Some(first) = response.extensions_mut().remove::<Update>() else { return response };
+
     let Streams { limit, permits, mut shutdown } = streams;
     let Ok(permit) = permits.try_acquire_owned() else {
         let message = format!("too many live pages: the limit is {limit}. Close a tab, or raise console.streams\n");
         return (StatusCode::SERVICE_UNAVAILABLE, message).into_response();
     };
+
     let (sender, receiver) = mpsc::channel(1);
     tokio::spawn(async move {
         tokio::select! {
@@ -103,6 +106,7 @@ pub(crate) async fn follow(State(streams): State<Streams>, request: Request, nex
         }
         drop(permit);
     });
+
     // The page's other headers hold for its stream too.
     let mut head = response.into_parts().0;
     head.status = StatusCode::OK;

@@ -67,6 +67,7 @@ impl Refusal {
             Page::error(StatusCode::FORBIDDEN, language.of(heading), sentence)
                 .append(html! { p { a #login-link .button href=(link) { (language.of(words::LOG_IN)) } } })
         };
+
         let page = match self {
             Refusal::LoginNeeded { protocol, detail } => {
                 let usual = if protocol.is_some() { words::NEEDS_LOGIN } else { words::NEEDS_OPERATOR };

@@ -187,6 +187,7 @@ impl FramedConnection {
                 Err(reason) => Err(reason),
             }
         };
+
         match sent {
             Ok(Ok(result)) => Ok(result?),
             Ok(Err(_)) => {

@@ -196,10 +196,12 @@ impl Incoming {
                     return Poll::Ready(connection);
                 }
             }
+
             if let Some(pause) = &mut self.pause {
                 ready!(pause.as_mut().poll(context));
                 self.pause = None;
             }
+
             let mut accepted = self.listeners.iter().map(|listener| {
                 listener.socket.poll_accept(context).map_ok(|(socket, client)| (listener.name, socket, client))
             });
@@ -226,6 +228,7 @@ impl Incoming {
                 warn!(%client, "{}", reason());
             }
         };
+
         let mut permit = match self.options.limiter.acquire(client.ip()) {
             Ok(permit) => permit,
             Err(error) => {
@@ -238,6 +241,7 @@ impl Incoming {
                 return None;
             }
         };
+
         if let Some(scope) = &self.scope {
             scope.paths.accepted(client.ip());
             permit.budget = scope.connections.admit_client();
@@ -260,6 +264,7 @@ impl Incoming {
             permit.meter = Some(Arc::clone(&meter));
             Connection { id, port, client, wire, meter, permit }
         };
+
         // Small answers must not wait for the acknowledgement of earlier ones. A lost connection fails at its first read.
         let _ = socket.set_nodelay(true);
         let own = self.options.first_byte_timeout;
@@ -275,6 +280,7 @@ impl Incoming {
             (TlsMode::Required(acceptor), _) => (Arc::clone(acceptor), true),
             (TlsMode::Optional(acceptor), _) => (Arc::clone(acceptor), false),
         };
+
         let handshake_timeout = self.options.handshake_timeout;
         let permits = Arc::clone(&self.handshake_permits);
         self.handshakes.spawn(async move {

@@ -73,6 +73,7 @@ fn check_declared(declared: &[(ProtocolId, &[TableSpec])]) -> Result<(), Conflic
     let groups = || declared.iter().filter_map(|(_, tables)| Some(tables.first()?.id.group()));
     let is_declared = |id| declared.iter().any(|(_, tables)| tables.iter().any(|table| table.id == id));
     let free = || (0..=u8::MAX).map(TableId).filter(|id| !is_reserved(*id) && !is_declared(*id));
+
     let mut seen_protocols = BTreeSet::new();
     let mut seen_groups = BTreeSet::new();
     let mut seen_tables = BTreeSet::new();
@@ -81,12 +82,14 @@ fn check_declared(declared: &[(ProtocolId, &[TableSpec])]) -> Result<(), Conflic
             let is_free = |id: &ProtocolId| !RESERVED.contains(&id.0) && declared.iter().all(|(other, _)| other != id);
             return Err(Conflict::Protocol { taken: protocol, free: (0..=u8::MAX).map(ProtocolId).find(is_free) });
         }
+
         let Some(&first) = tables.first() else { continue };
         let group = first.id.group();
         if is_reserved(TableId::first_of_group(group)) || !seen_groups.insert(group) {
             let free = free().find(|id| groups().all(|taken| taken != id.group()));
             return Err(Conflict::Group { table: first, free });
         }
+
         for &table in tables {
             let has_history = table.history != History::Unversioned;
             let in_group = free().find(|id| id.group() == group);

@@ -64,6 +64,7 @@ pub async fn serve_connections<F: Future<Output = ()> + Send + 'static>(
             Some(_) = served.join_next() => {}
         }
     }
+
     drop(incoming);
     let ended = async { while served.join_next().await.is_some() {} };
     if timeout(SHUTDOWN_GRACE, ended).await.is_err() {

@@ -89,6 +89,7 @@ impl Survey {
         if files.certificate.is_none() {
             self.problems.push(format!("{address} has TLS: set {section}.tls_certificate and {section}.tls_key"));
         }
+
         let stranger = OldServer { address: address.clone(), tls: Some([anonymous.clone(), anonymous.clone()]) };
         if listener.demands_certificates() || stranger.ask(request).await.is_ok() {
             return;

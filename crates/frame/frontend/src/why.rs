@@ -136,6 +136,7 @@ impl Route {
         if is_loading(self.protocol) || self.shared.is_some_and(|(shared, _)| is_loading(shared)) {
             return unavailable(&format!("`conclave snapshot load` is replacing the data of {name}: retry"));
         }
+
         let notes = self.notes(member, &view, is_current, subject);
         let is_list = subject.is_empty() && self.component.front_end().is_some();
         let explained = if is_list { Ok(self.list(&view)) } else { (self.component.explain)(&view, subject) };
@@ -164,6 +165,7 @@ impl Route {
                 (status, [vec![error], notes].concat().join(" "))
             }
         };
+
         (status, format!("{error}\n{}\n", subject_forms(&[self.component]))).into_response()
     }
 

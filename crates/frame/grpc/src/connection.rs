@@ -114,6 +114,7 @@ pub(crate) async fn serve(socket: Socket, server: Arc<Server>, handler: impl Han
         unconsumed_bytes: options.max_waiting_request_bytes,
         header_bytes: HEADER_BYTES,
     };
+
     let wake_queue = WakeQueue::new(server.idle_waker.clone());
     let mut task = Task {
         socket,
@@ -139,6 +140,7 @@ pub(crate) async fn serve(socket: Socket, server: Arc<Server>, handler: impl Han
         server,
         handler,
     };
+
     let mut stopped = pin!(wait_for_shutdown(shutdown.clone()));
     let mut is_stopping = false;
     let mut is_first = true;
@@ -157,6 +159,7 @@ pub(crate) async fn serve(socket: Socket, server: Arc<Server>, handler: impl Han
         tracing::debug!(%error, "a connection ended");
         return;
     }
+
     // To close a socket with unread bytes discards what the client has not received yet. The member's stop bounds the wait.
     let _ = task.socket.shutdown().await;
     while task.socket.read_buf(&mut task.input).await.is_ok_and(|read| read > 0) {
@@ -173,6 +176,7 @@ impl<H: Handler> Task<H> {
                 context.waker().wake_by_ref();
                 return Poll::Pending;
             }
+
             let had_room = self.has_room();
             let events = self.wake_queue.take(context.waker());
             if events.is_woken {
@@ -181,10 +185,12 @@ impl<H: Handler> Task<H> {
             if self.http2.output().capacity() == 0 {
                 self.http2.output().reserve(WRITE_BYTES);
             }
+
             events.admitted.into_iter().for_each(|stream| self.http2.admit(stream));
             for (stream, bytes) in events.taken {
                 self.http2.consume(stream, bytes);
             }
+
             let mut has_progress = !events.calls.is_empty();
             while self.has_room()
                 && let Some(stream) = self.blocked_calls.pop_front()
@@ -194,6 +200,7 @@ impl<H: Handler> Task<H> {
             }
             events.calls.into_iter().for_each(|stream| self.poll_call(stream));
             self.http2.adjust_initial_window();
+
             // Answers that fill the output again and again must not keep a sign of life from being read.
             if had_room && self.due.input {
                 match self.read() {
@@ -206,12 +213,14 @@ impl<H: Handler> Task<H> {
                     Poll::Pending => self.due.input = false,
                 }
             }
+
             self.http2.send_waiting();
             // Their answers waited for the client, and may go on.
             for stream in self.http2.freed() {
                 self.poll_call(stream);
             }
             self.shed();
+
             if !has_progress {
                 // What is written may make room for what was held up.
                 let was_full = !self.has_room();
@@ -223,6 +232,7 @@ impl<H: Handler> Task<H> {
                 }
                 return self.wait(context);
             }
+
             if !self.has_room() && self.write(context)?.is_pending() {
                 return self.wait(context);
             }
@@ -288,6 +298,7 @@ impl<H: Handler> Task<H> {
         }
         self.has_read = true;
         self.is_ping_sent = false;
+
         let before = self.input.len();
         let mut has_event = false;
         loop {
@@ -304,6 +315,7 @@ impl<H: Handler> Task<H> {
             }
         }
         self.handler.end_batch();
+
         let is_within_headers = self.http2.is_within_headers();
         let Deadlines { partial_since, ticks, .. } = &mut self.deadlines;
         let is_same = !has_event && (is_within_headers || self.input.len() == before);
@@ -386,6 +398,7 @@ impl<H: Handler> Task<H> {
                     Poll::Pending => return,
                 },
             };
+
             let (head, body) = response.into_parts();
             count_if_refused(self.socket.meter(), head.status, &head.headers);
             let block = header_block(head.status, &head.headers);

@@ -50,11 +50,13 @@ pub(crate) async fn serve(mut socket: Socket, server: Arc<Server>, handler: impl
         };
         return drop(timeout(server.settings.receive_timeout, refuse).await);
     };
+
     let address = socket.client();
     let meter = Arc::clone(socket.meter());
     let head_bytes = handler.head_bytes();
     let intake = Arc::new(Intake::default());
     socket.intake = (head_bytes > BUFFER_BYTES).then(|| Arc::clone(&intake));
+
     let answer = service_fn(|request: Request<Incoming>| {
         meter.count_requests(1);
         intake.begin_call();
@@ -68,6 +70,7 @@ pub(crate) async fn serve(mut socket: Socket, server: Arc<Server>, handler: impl
             Ok::<_, Infallible>(response)
         }
     });
+
     let mut builder = Builder::new();
     // With `writev`, an answer waits in its own buffer, which is charged, and not in a copy.
     builder.max_buf_size(head_bytes).writev(true);
@@ -76,6 +79,7 @@ pub(crate) async fn serve(mut socket: Socket, server: Arc<Server>, handler: impl
     let head_timeout = if keep_alive.is_ok() { server.settings.idle_timeout } else { server.settings.receive_timeout };
     builder.keep_alive(keep_alive.is_ok()).timer(TokioTimer::new()).header_read_timeout(head_timeout);
     let mut connection = pin!(builder.serve_connection(TokioIo::new(socket), answer));
+
     let gate = Gate::default();
     let ended = tokio::select! {
         // The connection comes first: `stalled` looks at the result of its last write.
@@ -91,6 +95,7 @@ pub(crate) async fn serve(mut socket: Socket, server: Arc<Server>, handler: impl
             connection.await
         }
     };
+
     if let Err(error) = ended {
         if error.is_parse_too_large() {
             meter.note_limit("the fixed limit on a URL with its headers");

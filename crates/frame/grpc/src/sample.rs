@@ -151,6 +151,7 @@ impl Calls {
         let kind = frame.get_u8();
         let flags = frame.get_u8();
         let stream = frame.get_u32();
+
         match kind {
             SETTINGS if flags & ACK == 0 => {
                 while let (Ok(setting), Ok(value)) = (frame.try_get_u16(), frame.try_get_u32()) {

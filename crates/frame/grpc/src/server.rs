@@ -93,6 +93,7 @@ pub async fn serve<H: Handler>(
         idle_waker: IdleWaker::start(&mut tasks),
         tls_lines: LogThrottle::default(),
     });
+
     let stopped = shutdown.clone();
     let serve_one = move |connection: Connection| {
         let server = Arc::clone(&server);

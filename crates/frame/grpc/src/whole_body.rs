@@ -68,11 +68,13 @@ async fn collect(
             "the request has {bytes} bytes or more, and {section}.max_request_bytes is {limit}: raise it"
         ))
     };
+
     let declared = body.size_hint().exact().map(|bytes| usize::try_from(bytes).unwrap_or(usize::MAX));
     let expected = declared.unwrap_or(limit);
     if expected > limit {
         return Err(too_large(expected));
     }
+
     let mut bytes = Vec::new();
     let mut reserved = None;
     while let Some(frame) = poll_fn(|context| Pin::new(&mut body).poll_frame(context)).await {
@@ -82,12 +84,14 @@ async fn collect(
         if length > limit {
             return Err(too_large(length));
         }
+
         if length > SMALL_BYTES && reserved.is_none() {
             reserved = Some(account.reserve(expected * copies).await);
             bytes.reserve_exact(declared.unwrap_or(0).saturating_sub(bytes.len()));
         }
         bytes.extend_from_slice(&data);
     }
+
     // A long poll stays open. It keeps only its own bytes, and not the one reservation that may exceed a share.
     let held = reserved.map(|_reserved| account.charge(bytes.len() * copies));
     Ok((bytes.into(), held))

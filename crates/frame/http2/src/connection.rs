@@ -153,10 +153,12 @@ impl Http2Connection {
             output.put_u16(setting);
             output.put_u32(value);
         }
+
         let settings = Http2Settings { connection_window: settings.connection_window.max(FIRST_WINDOW), ..settings };
         if settings.connection_window > FIRST_WINDOW {
             put_number(&mut output, frame::WINDOW_UPDATE, 0, settings.connection_window - FIRST_WINDOW);
         }
+
         Http2Connection {
             decoder: Decoder::new(settings.header_bytes as usize),
             settings,
@@ -197,6 +199,7 @@ impl Http2Connection {
             if input.len() < frame::FRAME_HEADER_BYTES + length {
                 return Ok(None);
             }
+
             input.advance(frame::FRAME_HEADER_BYTES);
             let stream = u32::from_be_bytes([a, b, c, d]) & MAX;
             let frame = Frame { kind, flags, stream };
@@ -209,6 +212,7 @@ impl Http2Connection {
                 input.advance(length);
                 event
             };
+
             match event {
                 Ok(None) => {}
                 Ok(event) => return Ok(event),
@@ -313,6 +317,7 @@ impl Http2Connection {
         if !content.len().is_multiple_of(6) || is_ack && !content.is_empty() {
             return Err(size_error("the length of SETTINGS is wrong"));
         }
+
         for mut setting in content.chunks(6) {
             let name = setting.get_u16();
             let value = setting.get_u32();
@@ -328,6 +333,7 @@ impl Http2Connection {
                 _ => {}
             }
         }
+
         if !is_ack {
             put_head(&mut self.output, 0, frame::SETTINGS, frame::ACK, 0);
             self.send_waiting();

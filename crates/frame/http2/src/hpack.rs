@@ -199,6 +199,7 @@ impl Decoder {
                 }
                 _ => (rest.integer(4)?, false),
             };
+
             began = true;
             let name = if place == 0 { rest.text()? } else { self.field(place)?.0 };
             let field = (name, rest.text()?);
@@ -286,12 +287,14 @@ impl HeadBuilder {
             // Once each, and before all others.
             return (place.replace(value.clone()).is_none() && self.headers.is_empty()).then_some(());
         }
+
         let name = HeaderName::from_lowercase(name).ok()?;
         let is_of_connection =
             OF_CONNECTIONS.contains(&name.as_str()) || name == http::header::TE && value != "trailers";
         if is_of_connection {
             return None;
         }
+
         if name == http::header::CONTENT_LENGTH {
             let digits = std::str::from_utf8(value).ok().filter(|text| !text.starts_with('+'))?;
             let length = digits.parse().ok()?;
@@ -299,6 +302,7 @@ impl HeadBuilder {
                 return None;
             }
         }
+
         self.headers.append(name, HeaderValue::from_maybe_shared(value.clone()).ok()?);
         Some(())
     }

@@ -55,10 +55,12 @@ pub(crate) fn decode(coded: &[u8]) -> Option<Vec<u8>> {
             bits = bits << 8 | u64::from(*byte);
             count += 8;
         }
+
         // Behind the end stand ones, as the last byte is filled with them.
         let missing = WINDOW.saturating_sub(count);
         let window = (bits << missing | ((1 << missing) - 1)) >> (count + missing - WINDOW);
         let window = u32::try_from(window & u64::from(u32::MAX)).expect("it has 32 bits");
+
         match letter(window) {
             Some((letter, length)) if length <= count => {
                 text.push(letter);

@@ -90,6 +90,7 @@ pub(crate) fn put_part(
                 let bytes = usize::try_from(allowed).unwrap_or(0).min(data.len()).min(room);
                 output.reserve(bytes + bytes.div_ceil(frame::PAYLOAD_MAX) * frame::FRAME_HEADER_BYTES);
             }
+
             while !data.is_empty() {
                 let length = usize::try_from(allowed - sent).unwrap_or(0).min(frame::PAYLOAD_MAX).min(data.len());
                 if length == 0 || output.len() >= OUTPUT_BYTES && data.len() > SHORT_BYTES {

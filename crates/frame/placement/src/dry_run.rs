@@ -18,6 +18,7 @@ impl Planner {
         if self.freshness != Freshness::Current {
             self.plan(now_milliseconds);
         }
+
         self.explains_dry_run = true;
         let mut run = DryRun { uneven_bytes: self.uneven_bytes.is_some(), ..DryRun::default() };
         let mut after: Vec<Load> = self.nodes.iter().map(|entry| Load { incoming: 0, ..entry.counts.load() }).collect();
@@ -33,6 +34,7 @@ impl Planner {
             }
         }
         run.lower_bound = gains.into_iter().map(|gain| gain.max(0).unsigned_abs()).sum();
+
         let evicting = self.nodes().filter(|&(id, node)| self.rules.eviction(id, node).is_some());
         run.stranded = evicting.map(|(id, _)| u64::from(after[id.0 as usize].replicas)).sum();
         let change = |(node, _): (NodeId, _)| LoadChange {
@@ -41,6 +43,7 @@ impl Planner {
             after: after[node.0 as usize],
         };
         run.nodes = self.nodes().map(change).collect();
+
         for (position, shard) in promoted {
             self.freshness = Freshness::Stale;
             self.update_shard(position, shard);

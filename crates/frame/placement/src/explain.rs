@@ -43,6 +43,7 @@ impl Planner {
         let entry = &self.shards[self.position(id)? as usize];
         let shard = &entry.shard;
         let next_target = entry.plan.as_ref().and_then(|plan| plan.pending_moves(shard).next()).map(|next| next.to);
+
         let is_lost = |replica: &Replica| self.rules.is_lost(self.node(replica.node), now_milliseconds);
         let mut staying: Vec<Replica> = shard
             .replicas
@@ -55,10 +56,12 @@ impl Planner {
         {
             staying.remove(index);
         }
+
         let zone_limit = self.zone_limits(now_milliseconds).of(shard.wanted);
         let awaited_node = self.awaited_node(now_milliseconds);
         let inquiry =
             Inquiry { planner: self, shard, now_milliseconds, zone_limit, awaited_node, staying, next_target };
+
         let active = shard.replicas.iter().filter(|replica| self.is_active(replica));
         let mut explanation = ShardExplanation {
             name: format!("{}-{}", self.set_name(id.set), id.number),
@@ -104,6 +107,7 @@ impl Inquiry<'_> {
             };
             return Some(format!("{name} left {} ago. {outlook}", words::duration(absence)));
         }
+
         if replica.is_failed {
             Some(format!("The replica on {name} has failed."))
         } else if replica.is_leaving && self.shard.is_moving() {
@@ -195,6 +199,7 @@ impl Inquiry<'_> {
             explanation.advice = advice;
             return;
         }
+
         let need = if self.planner.running_primary(self.shard).is_none() {
             Need::Primary
         } else if is_short {
@@ -209,11 +214,13 @@ impl Inquiry<'_> {
             explanation.verdict = WAITS_FOR_ABSENT.to_owned();
             return;
         }
+
         explanation.needs_node = need != Need::Nothing;
         if need == Need::Nothing {
             explanation.notes.extend(self.hand_over_notes());
         }
         explanation.groups = self.groups(need);
+
         let best = explanation.groups.iter().map(|group| group.answer).min().unwrap_or(Answer::No);
         explanation.verdict = match (need, best) {
             (Need::Nothing, Answer::No) => "No replica needs to move, and none can".to_owned(),
@@ -223,6 +230,7 @@ impl Inquiry<'_> {
             (_, Answer::No) if explanation.groups.is_empty() => format!("There is no {word}"),
             (_, Answer::No) => format!("No {word} can take the replica"),
         };
+
         if need == Need::Nothing || best != Answer::No {
             return;
         }
@@ -317,6 +325,7 @@ impl Inquiry<'_> {
         if let Some(decider) = refusal.or((!is_enabled).then_some(Decider::Enable)) {
             return (Answer::No, Some(decider));
         }
+
         let is_source = |replica: &&Replica| replica.is_failed || self.violation(replica).is_some();
         let limit = self.limit(need);
         let is_busy = |it: &Replica| planner.counts_as_source(it.node) && planner.is_throttled(it.node, limit);
@@ -426,6 +435,7 @@ impl Inquiry<'_> {
         let rules = &self.planner.rules;
         let refused_by =
             |decider| planner.nodes().map(|(id, _)| id).filter(move |&id| self.answer(id, need).1 == Some(decider));
+
         let mut zones: BTreeSet<&str> = rules.forced_zones.iter().map(String::as_str).collect();
         let is_given_up = |id| planner.is_former(id) || planner.is_draining(id);
         zones.extend(planner.nodes().filter(|&(id, _)| !is_given_up(id)).map(|(_, node)| node.zone.as_str()));
@@ -435,6 +445,7 @@ impl Inquiry<'_> {
             zones.remove(planner.node(replica.node).zone.as_str());
         }
         zones.remove("");
+
         let mut advice = format!("Add a {}", rules.node_word);
         if !zones.is_empty() && zones.len() < known {
             advice += &format!(" in {} {}", rules.zone_word, Vec::from_iter(zones.into_iter().take(6)).join(" or "));
@@ -442,6 +453,7 @@ impl Inquiry<'_> {
         if !rules.require.is_empty() || refused_by(Decider::Filter).next().is_some() {
             advice += " that matches the filter";
         }
+
         let lack = |id| (self.shard.bytes.map_or(0, i128::from) - self.room(id).bytes).unsigned_abs();
         if let Some(id) = refused_by(Decider::DiskThreshold).min_by_key(|&id| lack(id)) {
             advice += &format!(", or free {} on {}", words::size(lack(id)), self.name(id));

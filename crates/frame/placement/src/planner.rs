@@ -165,12 +165,14 @@ impl Planner {
         {
             return Freshness::Stale;
         }
+
         let free_bytes = deciders::free_bytes(new);
         let (old, new) = match (*disk, new.disk) {
             (None, None) => return Freshness::Current,
             (Some(old), Some(new)) => (old, new),
             _ => return Freshness::Stale,
         };
+
         let marks = |disk| {
             [self.rules.disk_low_percent, self.rules.disk_high_percent].map(|mark| deciders::room_below(disk, mark) < 0)
         };
@@ -332,6 +334,7 @@ impl Planner {
                         || !replica.is_leaving && !new.is_moving())
             }
         };
+
         let mut removed = old.replicas.iter().filter(|replica| !new.has(replica.node));
         let has_thawed = old.is_frozen && !new.is_frozen;
         let sought_start = self.seeks_fresh_start(old);
@@ -345,6 +348,7 @@ impl Planner {
         {
             return Freshness::Stale;
         }
+
         let has_other_primary = new.primary.is_some_and(|node| {
             new.primary != old.primary
                 && plan

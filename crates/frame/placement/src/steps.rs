@@ -101,6 +101,7 @@ impl Planner {
     pub(crate) fn enqueue(&mut self, position: u32) {
         let entry = &self.shards[position as usize];
         let Some((action, cause)) = self.next_step(entry) else { return };
+
         let lane = match action {
             Action::Add { node, replaces } => Lane {
                 target: Some(node),
@@ -112,6 +113,7 @@ impl Planner {
             }
             _ => Lane::default(),
         };
+
         let priority = match action {
             Action::Promote { .. } => Priority::Promotion,
             Action::Start { .. } => Priority::FirstPrimary,
@@ -122,6 +124,7 @@ impl Planner {
             _ if cause.is_balance() => Priority::Balance,
             _ => Priority::Rule,
         };
+
         self.queue.insert(lane, self.ticket(position, priority));
         self.shards[position as usize].place = Some(Place { lane, priority });
     }
@@ -150,6 +153,7 @@ impl Planner {
         }
         let Some(primary) = self.running_primary(shard) else { return self.step_without_primary(shard, plan) };
         let plan = plan?;
+
         let successor = || {
             let others = shard.replicas.iter().filter(|replica| replica.node != primary.node);
             let able = others.filter(|replica| self.is_active(replica) && !shard.avoided.contains(&replica.node));
@@ -161,11 +165,13 @@ impl Planner {
         {
             return Some((Action::HandOver { to }, Cause::Drain(primary.node)));
         }
+
         if let Some((node, cause)) = self.due_drop(shard, plan) {
             let action =
                 if node == primary.node { Action::HandOver { to: successor()? } } else { Action::Drop { node } };
             return Some((action, cause));
         }
+
         let is_all_active = self.count_active(shard) == shard.replicas.len();
         if let Some(next) = plan.pending_moves(shard).next() {
             let is_ready = if next.cause.is_balance() {
@@ -176,6 +182,7 @@ impl Planner {
             let replaces = next.from.filter(|&node| shard.has(node));
             return is_ready.then_some((Action::Add { node: next.to, replaces }, next.cause));
         }
+
         let (to, cause) = self.pending_hand_over(entry)?;
         let is_ready = match cause {
             Cause::Pin => shard.replica(to).is_some_and(|replica| self.is_active(replica)),

@@ -89,6 +89,7 @@ impl ShardExplanation {
         if !self.in_sync.is_empty() {
             first += &format!(" In sync: {}.", self.in_sync.join(", "));
         }
+
         let mut lines = vec![first];
         lines.extend(self.notes.iter().cloned());
         let verdict = format!("{}{}", self.verdict, if self.groups.is_empty() { '.' } else { ':' });
@@ -96,6 +97,7 @@ impl ShardExplanation {
             Some(note) => *note += &format!(" {verdict}"),
             None => lines.push(verdict),
         }
+
         let lists: Vec<String> = self.groups.iter().map(|group| names(&group.nodes)).collect();
         let width = lists.iter().map(|list| list.chars().count() + 2).max().unwrap_or(0).max(12);
         for (group, list) in self.groups.iter().zip(lists) {
@@ -103,6 +105,7 @@ impl ShardExplanation {
             let line = format!("  {list:width$}{:10}{}{colon}{}", group.answer.name(), group.decider, group.reason);
             lines.push(line.trim_end().to_owned());
         }
+
         lines.extend(self.advice.clone());
         lines
     }

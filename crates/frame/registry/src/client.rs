@@ -119,6 +119,7 @@ fn operation(action: &Action) -> Operation {
             return of_instance("MergeMetadata", &action.target.application, &action.target.id);
         }
     };
+
     Operation::new(name).on(&service.namespace).on("/").on(&service.group).on("/").on(&service.name)
 }
 

@@ -80,6 +80,7 @@ impl Holds {
                 }
             }
         }
+
         let outcome = if may_have_ended { "cannot confirm the end of the hold" } else { "cannot end the hold" };
         Err(CommandError::Remote(format!("{outcome}:\n{}", failures.join("\n"))))
     }

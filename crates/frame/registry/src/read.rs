@@ -50,10 +50,12 @@ impl Listed {
             registered_milliseconds,
         } = decode(row);
         let (address, session) = split_instance_key(key);
+
         let is_out_of_service = registration.is_some() && !instance.enabled;
         let is_overridden =
             standing.and_then(|standing| standing.overridden()).is_some_and(|status| status != Status::Up);
         let is_withdrawn = is_out_of_service || is_overridden;
+
         if let Some(registration) = registration {
             registration.complete(&mut instance);
         }
@@ -61,6 +63,7 @@ impl Listed {
             values.apply(&mut instance);
             instance.enabled &= !is_out_of_service;
         }
+
         let publisher = match timeouts {
             Some(_) => Publisher::Beats,
             None if session == NO_SESSION => Publisher::Persistent,

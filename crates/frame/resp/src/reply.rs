@@ -57,6 +57,7 @@ impl ReplyReader {
                 self.searched = self.buffer.len();
                 return self.check_size(self.searched).map(|()| None);
             };
+
             let (kind, content) = take_line(&mut &self.buffer[self.position..end])?;
             let (values, bytes) = match kind {
                 b'$' | b'=' | b'!' => (0, length(content)?.map_or(0, |bytes| bytes.saturating_add(2))),
@@ -65,12 +66,15 @@ impl ReplyReader {
                 b'+' | b'-' | b':' | b'_' | b',' | b'#' | b'(' => (0, 0),
                 _ => return Err(unknown_type(kind)),
             };
+
             self.position = end.saturating_add(bytes);
             self.missing = (self.missing - 1).saturating_add(values);
             self.check_size(self.position.saturating_add(self.missing))?;
         }
+
         let Some(bytes) = self.buffer.get(..self.position) else { return Ok(None) };
         let value = Value::from_bytes(bytes)?;
+
         self.buffer.advance(self.position);
         self.position = 0;
         self.searched = 0;

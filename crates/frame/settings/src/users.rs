@@ -91,10 +91,12 @@ fn split(line: &str) -> Result<(&str, &str), &'static str> {
     if [name, password].iter().any(|part| part.starts_with(['“', '”', '„', '‘', '’', '«'])) {
         return Err("has typographic quotes: use straight ones, or none");
     }
+
     let name = match quoted(name) {
         None if name.starts_with(['"', '\'']) => return Err(invalid),
         quoted => quoted.unwrap_or(name),
     };
+
     let password = match quoted(password) {
         None if password.split(char::is_whitespace).skip(1).any(|word| word.starts_with('#')) => {
             return Err(
@@ -108,6 +110,7 @@ fn split(line: &str) -> Result<(&str, &str), &'static str> {
         }
         quoted => quoted.unwrap_or(password),
     };
+
     if name.is_empty() || password.is_empty() { Err(invalid) } else { Ok((name, password)) }
 }
 

@@ -12,6 +12,7 @@ pub(crate) fn register(scope: Scope, instance: Instance, client: String) -> Regi
     let DataCenter { name, metadata } = instance.data_center.unwrap_or_default();
     // Rows leave out the usual name.
     let name = if name == DataCenterName::MyOwn { String::new() } else { name.name().to_owned() };
+
     let registration = Registration {
         application: instance.app,
         id,
@@ -36,6 +37,7 @@ pub(crate) fn register(scope: Scope, instance: Instance, client: String) -> Regi
         asg_name: instance.asg_name,
         sid: instance.sid,
     };
+
     Register {
         scope,
         registration,
@@ -65,6 +67,7 @@ pub(crate) fn instance(entry: Entry) -> Instance {
         evicted_milliseconds: time(standing.removed_milliseconds),
         up_milliseconds: time(standing.up_milliseconds),
     };
+
     Instance {
         instance_id: (!registration.is_id_derived).then_some(registration.id),
         host_name: registration.host_name,

@@ -86,7 +86,9 @@ pub(crate) fn write(shared: &Shared, page: &mut MetricsPage) {
         let instances: u64 = applications.iter().map(|counts| counts[status as usize]).sum();
         page.line("eureka_instances", &label("status", status.name()), instances);
     }
+
     write_requests(&shared.counters, page);
+
     let lists = shared.lists.figures();
     let traffic = &shared.traffic;
     page.gauge("eureka_list_cache_bytes", "Memory of the cached lists.", lists.cache_bytes);

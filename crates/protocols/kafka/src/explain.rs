@@ -129,6 +129,7 @@ fn changes(tables: Tables<'_>, partition: &PartitionRecord) -> (Vec<ProtocolEven
     // Both records about a partition begin with these fields. A batch without them is not decoded.
     let fields = [&partition.partition_id.to_be_bytes()[..], partition.topic_id.as_bytes()].concat();
     let finder = Finder::new(&fields);
+
     for batch in tables.log_newest_first() {
         if changes.len() == EVENTS || searched >= SEARCHED_BYTES || created > 0 {
             break;
@@ -144,6 +145,7 @@ fn changes(tables: Tables<'_>, partition: &PartitionRecord) -> (Vec<ProtocolEven
             changes.push(change);
         }
     }
+
     changes.reverse();
     (changes, created)
 }

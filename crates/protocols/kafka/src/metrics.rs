@@ -21,6 +21,7 @@ pub(crate) fn write(page: &mut MetricsPage, tables: Tables<'_>, is_active: bool)
         misled += usize::from(partition.replicas.first() != Some(&partition.leader));
     }
     let quorum = tables.quorum().unwrap_or_default();
+
     let mut gauge = |name: &str, help: &str, value: i64| page.gauge(&format!("kafka_{name}"), help, value);
     let count = |number: usize| i64::try_from(number).unwrap_or(i64::MAX);
     gauge("controller_kafkacontroller_activecontrollercount", "1 on the active controller", i64::from(is_active));
@@ -34,6 +35,7 @@ pub(crate) fn write(page: &mut MetricsPage, tables: Tables<'_>, is_active: bool)
         "Partitions that are not led by their first replica",
         count(misled),
     );
+
     let applied = quorum.end_offset - 1;
     gauge("controller_kafkacontroller_lastappliedrecordoffset", "Last offset of the metadata log", applied);
     gauge("server_raftmetrics_current_leader", "Controller ID of the leader", quorum.leader.into());
@@ -50,6 +52,7 @@ pub(crate) fn write_counters(page: &mut MetricsPage, shared: &Shared) {
         "Elections of a partition leader that may lack records",
         counters.unclean_elections,
     );
+
     // The age of the last record would grow without a fault, because a quiet log gets no records.
     let lag = counters.leaderless_since.map_or(0, |since| since.elapsed().as_millis());
     page.gauge(
@@ -57,6 +60,7 @@ pub(crate) fn write_counters(page: &mut MetricsPage, shared: &Shared) {
         "Milliseconds for which this member has followed no leader",
         lag,
     );
+
     page.gauge(
         "kafka_controller_kafkacontroller_metadataerrorcount",
         "Times that the state of this member differed from the leader's",

@@ -88,6 +88,7 @@ pub(crate) fn summary(tables: Tables<'_>, rules: &Rules) -> Summary {
     let mut fenced = FENCED_BROKERS.warning();
     let mut under_min = UNDER_MIN_ISR_PARTITIONS.critical();
     let is_below_min = below_min_in_sync(tables, rules);
+
     let brokers: BTreeMap<_, _> = tables.brokers().into_iter().map(|broker| (broker.broker_id, broker)).collect();
     let mut without_directory = BTreeSet::new();
     let mut missed = BTreeSet::new();
@@ -104,17 +105,21 @@ pub(crate) fn summary(tables: Tables<'_>, rules: &Rules) -> Summary {
         } else {
             continue;
         }
+
         let replicas = partition.replicas.iter().filter_map(|replica| brokers.get(replica));
         missed.extend(replicas.clone().filter(|broker| broker.fenced).map(|broker| broker.broker_id));
         let lost = replicas.filter(|broker| !broker.fenced && !has_replica_directory(broker, &partition));
         without_directory.extend(lost.map(|broker| broker.broker_id));
     }
+
     for broker in brokers.values().filter(|broker| broker.fenced) {
         fenced.add(|| broker_subject(broker.broker_id));
     }
+
     let balance = tables.balance();
     let staying = brokers.values().filter(|broker| !broker.fenced || missed.contains(&broker.broker_id));
     let without_rack = brokers_without_rack(staying.filter(|broker| !balance.is_draining(broker.broker_id)));
+
     Summary::default()
         .figure("brokers", tables.0.len(BROKERS))
         .figure("topics", tables.0.len(TOPICS))

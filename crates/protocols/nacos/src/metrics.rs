@@ -187,6 +187,7 @@ fn write_monitor(shared: &Shared, page: &mut MetricsPage) {
     let waiting: usize = shared.sessions.all().iter().map(|session| session.waiting_pushes()).sum();
     let acknowledged = count(&counters.pushes).saturating_sub(count(&counters.failed_pushes));
     let average = count(&counters.push_milliseconds).checked_div(acknowledged);
+
     let figures = [
         ("config", "configCount", view.len(CONFIGS) as u64),
         ("config", "getConfig", count(&shared.configs.queries)),
@@ -211,6 +212,7 @@ fn write_monitor(shared: &Shared, page: &mut MetricsPage) {
         ("naming", "httpHealthCheck", count(&shared.naming.http_checks)),
         ("naming", "leaderStatus", u64::from(status.leader == Some(status.id))),
     ];
+
     page.head("nacos_monitor", "gauge", "Figures of configurations, services and connections.");
     for (module, name, value) in figures {
         page.line("nacos_monitor", &format!("{},{}", label("module", module), label("name", name)), value);

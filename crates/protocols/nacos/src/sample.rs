@@ -88,6 +88,7 @@ impl SampleClient for Client {
             }
             Sample::Oversized => self.calls.call_oversized(REQUEST_PATH),
         }
+
         self.requests += 1;
         self.calls.flush(output);
     }

@@ -18,11 +18,13 @@ impl ProtocolView for Shared {
         let counts = registry::counts(&view);
         let limit = self.settings.listener.connections;
         let full = CONNECTION_LIMIT.warning();
+
         let mut tokens = self.auth.foreign_tokens.report(now_milliseconds(), TOKENS_REFUSED.warning());
         // `conclave status` offers `conclave why` for a subject, and that explains no address.
         tokens.subjects.clear();
         let mut locks = self.unsupported_locks.report(now_milliseconds(), LOCKS_UNSUPPORTED.warning());
         locks.subjects.clear();
+
         crate::bridge::summarize(&view, Summary::default())
             .figure("configurations", view.len(CONFIGS))
             // The public namespace has no row.

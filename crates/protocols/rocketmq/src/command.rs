@@ -94,6 +94,7 @@ impl Kind {
             Kind::AdoptReplica(AdoptReplica { join, .. }) => ("AdoptReplica", &join.set),
             Kind::ReportPosition(ReportPosition { heard, .. }) => ("ReportPosition", &heard.set),
         };
+
         node::Operation::new(name).on(subject)
     }
 

@@ -184,18 +184,21 @@ pub(crate) fn choose_master(
             tables::replica_lease(state, name, *id).and_then(|_| MovedReplica::of(*id, replica, &route, takeover));
         moved.push(living.ok_or_else(|| missing(state, name, set, *id))?);
     }
+
     if let Some((_, broker)) = route.iter().find(|(_, broker)| moved.iter().all(|own| own.address != broker.address)) {
         let address = &broker.address;
         return Err(format!(
             "broker {address} has a route but uses other controllers. Set its controllerAddr to the members"
         ));
     }
+
     let rank = |replica: &&MovedReplica<'_>| {
         let Position { epoch, offset } = replica.position;
         (epoch, replica.may_write(), offset, takeover.master == Some(replica.id), Reverse(replica.id))
     };
     let chosen = moved.iter().filter(|replica| designated.is_none_or(|id| id == replica.id)).max_by_key(rank);
     let chosen = chosen.ok_or("the set has no such replica. `mqadmin getSyncStateSet` lists the IDs")?;
+
     if let Some(cause) = ambiguity(&moved, chosen.position.epoch).filter(|_| designated.is_none()) {
         return Err(format!("{cause}: `mqadmin electMaster -a MEMBER -c {} -bn {name} -b ID`", set.cluster));
     }
@@ -210,6 +213,7 @@ pub(crate) fn choose_master(
             set.cluster, chosen.id
         ));
     }
+
     if takeover.is_complete || designated.is_some() {
         return Ok(chosen.id);
     }

@@ -56,10 +56,12 @@ pub(crate) fn summary(state: &State, limits: Limits) -> Summary {
             _ => {}
         }
     }
+
     let mut suspected = SUSPECTED_BROKERS.warning();
     for (_, _, broker) in tables::all_brokers(state).iter().filter(|(_, _, broker)| broker.is_suspected) {
         suspected.add(|| broker_subject(&broker.address));
     }
+
     Summary::default()
         .figure("broker_sets", sets)
         .figure("brokers", state.len(BROKERS))

@@ -140,6 +140,7 @@ pub(crate) fn observed(observed: &SetObservations) -> Vec<String> {
     });
     let second =
         observed.second_master.iter().map(|address| format!("{address} rejects SLAVEOF, and still takes writes."));
+
     obstacle
         .chain(present_keys(observed))
         .chain(second)

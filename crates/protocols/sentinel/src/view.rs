@@ -35,6 +35,7 @@ impl ProtocolView for Shared {
         let mut errors = SERVER_ERRORS.warning().local();
         let mut unheard = UNHEARD_SETS.warning().local();
         let mut full = FULL_SETS.warning().local();
+
         for (name, ReplicaSet { topology, .. }) in sets(&view, &[]) {
             replicas += topology.replicas.len();
             for (problem, _) in problems.iter_mut().zip(problems_of(&topology)).filter(|(_, is_open)| *is_open) {
@@ -46,6 +47,7 @@ impl ProtocolView for Shared {
                 }
                 held.add(|| name.clone());
             }
+
             let Some(observed) = self.observations.of_set(name.as_bytes()) else { continue };
             if observed.hello_error.is_some() && observed.servers.values().any(|server| server.is_connected) {
                 unheard.add(|| name.clone());
@@ -60,6 +62,7 @@ impl ProtocolView for Shared {
                 errors.add(|| name);
             }
         }
+
         let figures = Summary::default().figure("sets", view.len(SETS)).figure("replicas", replicas);
         problems.into_iter().chain([held, second_masters, errors, unheard, full]).fold(figures, Summary::problem)
     }

@@ -143,6 +143,7 @@ fn exposure(section: &Section, state: Option<&state::State>) -> Vec<Exposure> {
     } else {
         Exposure::PASSWORD
     };
+
     let with_certificate = match without_certificate.protection {
         Protection::Open => Exposure::new(
             Protection::Guarded,
@@ -155,6 +156,7 @@ fn exposure(section: &Section, state: Option<&state::State>) -> Vec<Exposure> {
         }),
         _ => Exposure::CERTIFICATE,
     };
+
     let of = |demands_certificates| {
         if demands_certificates { with_certificate.clone() } else { without_certificate.clone() }
     };
@@ -162,6 +164,7 @@ fn exposure(section: &Section, state: Option<&state::State>) -> Vec<Exposure> {
     let secure = |address: &String| {
         of(tls.client_authorities.is_some() && !tls.client_optional).at("zookeeper.tls_listen", address.clone())
     };
+
     let mut first = of(options.listener.demands_certificates());
     // The first session brings the access list of one built-in node.
     let has_access_lists =
@@ -169,6 +172,7 @@ fn exposure(section: &Section, state: Option<&state::State>) -> Vec<Exposure> {
     first.has_login |=
         has_access_lists || sasl_users.is_some() || digest_users.is_some() || kerberos_keytab_file.is_some();
     first.warning = section.values::<ZooKeeperSettings>().lockout().or(first.warning);
+
     [first].into_iter().chain(tls_listen.as_ref().map(secure)).collect()
 }
 

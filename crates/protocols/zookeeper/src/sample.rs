@@ -89,6 +89,7 @@ impl SampleClient for Client {
             }
             Sample::Oversized => return output.put_u32(1 << 30),
         }
+
         put_with_length(&record, output);
     }
 

@@ -72,6 +72,7 @@ fn group(state: &State, name: &str) -> Vec<String> {
         lines.push("Check placement.groups, and that the leader runs a version with placement.".to_owned());
         return lines;
     };
+
     if let Some(error) = &status.error {
         lines.push(format!(
             "The spec of revision {} is refused: {}.",
@@ -80,16 +81,19 @@ fn group(state: &State, name: &str) -> Vec<String> {
         ));
         lines.extend(store::get(state, name, Key::Accepted).map(|_| "The last good spec stays in force.".to_owned()));
     }
+
     lines.extend(status.damaged.as_ref().map(|damage| format!("{damage}.")));
     lines.extend(status.warnings(LISTED));
     lines.extend(progress(&status.counts));
     lines.extend(status.awaited.iter().map(|Awaited { worker, shard }| format!("{worker} owes a report for {shard}.")));
+
     let absent: Vec<&str> = status.absent.keys().take(LISTED).map(String::as_str).collect();
     if !absent.is_empty() {
         let more = if status.absent.len() > LISTED { ", …" } else { "" };
         lines.push(format!("Absent workers with replicas: {}{more}.", absent.join(", ")));
     }
     lines.extend(status.ignored.iter().take(LISTED).map(|(worker, reason)| format!("{worker} is ignored: {reason}.")));
+
     if status.counts.missing_replicas > 0 || status.counts.without_primary > 0 {
         let first = || accepted(state, name)?.shards.keys().next().map(|set| keys::shard_name(set, 0));
         let shard = worst_shard(state, name).or_else(first);

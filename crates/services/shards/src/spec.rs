@@ -82,6 +82,7 @@ impl Spec {
         let object = json::object(bytes)?;
         json::check_unique(bytes)?;
         let has = |name: &str| object.get(name).is_some_and(|value| !value.is_null());
+
         let mut spec = Spec {
             shards: BTreeMap::new(),
             replicas: 1,
@@ -94,12 +95,14 @@ impl Spec {
             accept_data_loss: BTreeSet::new(),
         };
         json::fields(&object).try_for_each(|field| spec.read(&field))?;
+
         if !has("shards") {
             return Err(r#"`shards` is missing: name each set with its number of shards, as in {"orders":12}"#.into());
         }
         if !has("stateful") {
             return Err("`stateful` is missing: write true if replicas hold data, and false if not".into());
         }
+
         // A stateless replica copies nothing, so it moves at once and with many others.
         for field in ["delay", "concurrent_moves", "recoveries_per_worker", "concurrent_hand_overs", "copy_timeout"] {
             match field {
@@ -111,6 +114,7 @@ impl Spec {
                 _ => spec.copy_timeout_milliseconds = spec.timeout_milliseconds,
             }
         }
+
         spec.check()?;
         Ok(spec)
     }
@@ -154,6 +158,7 @@ impl Spec {
             let count = self.replica_count();
             return Err(format!("`shards` times `replicas` is {count}, and the limit is {MAX_REPLICAS} for a group"));
         }
+
         let low = self.rules.disk_low_percent;
         let high = self.rules.disk_high_percent;
         if low > high {
@@ -163,12 +168,14 @@ impl Spec {
                  set both, because they are {disk_low_percent} and {disk_high_percent} by default"
             ));
         }
+
         let named = self.pin.keys().map(|shard| ("pin", shard));
         for (field, shard) in named.chain(self.promote.keys().map(|shard| ("promote", shard))) {
             if !self.has_shard(shard) {
                 return Err(format!("`{field}` names {:?}, which is no shard of this spec", json::shorten(shard)));
             }
         }
+
         for (shard, pin) in &self.pin {
             if pin.len() > usize::from(self.replicas) {
                 return Err(format!("`pin.{shard}` has {} workers, but `replicas` is {}", pin.len(), self.replicas));

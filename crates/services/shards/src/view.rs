@@ -68,11 +68,13 @@ fn summary(groups: impl Iterator<Item = (String, Status)>, stalls: &Stalls) -> S
     ];
     let mut of_workers = [SILENT_WORKERS.warning(), BAD_WORKER_VALUES.warning()];
     let mut figures = [("groups", 0_u64), ("workers", 0), ("shards", 0), ("moves", 0)];
+
     // A client with the permission may have written any number, so the sums saturate.
     for (name, Status { health, counts, error, ignored, silent, bad_values, .. }) in groups {
         for (problem, workers) in of_workers.iter_mut().zip([silent, bad_values]) {
             workers.keys().for_each(|worker| problem.add(|| format!("{name}/workers/{worker}")));
         }
+
         let unreported = if health == Health::Red { counts.unreported_primaries } else { 0 };
         for ((_, sum), count) in figures.iter_mut().zip([1, counts.workers, counts.shards, counts.moves]) {
             *sum = sum.saturating_add(count);
@@ -97,6 +99,7 @@ fn summary(groups: impl Iterator<Item = (String, Status)>, stalls: &Stalls) -> S
             problem.count = before.saturating_add(cases);
         }
     }
+
     if figures[0].1 == 0 {
         return Summary::default();
     }

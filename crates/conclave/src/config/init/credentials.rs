@@ -90,6 +90,7 @@ impl Credentials<'_> {
                     users.iter().map(|user| Ok(format!("{user}:{}\n", password()?))).collect::<anyhow::Result<_>>()?
                 }
             };
+
             if self.folder.get(&format!("{}/{file}", self.members[0].name)).is_none() {
                 let for_clients = format!("{CLIENTS}/{file}");
                 let text = self.folder.get(&for_clients).map_or(text, str::to_owned);

@@ -142,13 +142,16 @@ fn join(folder: &Folder, instance: &Instance, member: &Member, data: &str) -> an
     let Member { name, id, .. } = member;
     let own = |file: &str| Ok(put(file, folder.require(&format!("{name}/{file}"))?));
     let puts: String = OWN_FILES.into_iter().map(own).collect::<anyhow::Result<_>>()?;
+
     let host = member.host().trim_matches(['[', ']']);
     let quoted_host = shell_word(host);
     let data = shell_word(data);
     let path = instance.configuration_folder();
     let unit = instance.unit();
+
     let list = "conclave member list --config \"$folder/conclave.toml\" > list";
     let wait = wait(&format!("{IS_READY} && {list} && ! grep -Eq ' {name} +joining|in progress' list"));
+
     Ok(format!(
         r#"# Makes an empty machine the member {name} of the running cluster: ssh root@MEMBER sh < join-{name}.sh | ssh root@{host} sh
 folder={path}

@@ -29,6 +29,7 @@ pub(super) fn wanted(listings: &[Listing], until: Until) -> io::Result<(u64, Vec
         let advice = "use backup.folder or backup.url, and unpack compressed files";
         return Err(io::Error::other(format!("no snapshot in the backup: {advice}")));
     };
+
     // A subfolder of a member's archive may belong to an unrelated ensemble.
     if listings.len() > 1 && !listings[0].objects.is_empty() {
         let own = ensembles(&listings[..1])?.last().map_or(0, |own| own.id);
@@ -39,6 +40,7 @@ pub(super) fn wanted(listings: &[Listing], until: Until) -> io::Result<(u64, Vec
             )));
         }
     }
+
     while let Some((before, rest)) = earlier.split_last() {
         let began = first_change(listings, chosen.id);
         // Two ensembles that ran at the same time are ambiguous. The exception is a test restore: an ensemble that was
@@ -52,6 +54,7 @@ pub(super) fn wanted(listings: &[Listing], until: Until) -> io::Result<(u64, Vec
                 rival.id, chosen.id
             )));
         }
+
         // A restored ensemble starts at the time of its backup, and lacks the later changes of its origin.
         let Until::UnixMilliseconds(time) = until else { break };
         let snapshots = listings.iter().flat_map(|listing| points(&listing.objects, chosen.id));
@@ -62,6 +65,7 @@ pub(super) fn wanted(listings: &[Listing], until: Until) -> io::Result<(u64, Vec
         chosen = before;
         earlier = rest;
     }
+
     Ok((chosen.id, all.iter().filter(|other| *other != chosen).map(|other| (other.id, other.changed)).collect()))
 }
 
@@ -78,6 +82,7 @@ fn ensembles(listings: &[Listing]) -> io::Result<Vec<Ensemble>> {
                 known.revision = known.revision.max(revision);
             }
         }
+
         // The object `newest` records the time of the last change. That time counts even if all objects of its ensemble
         // are gone.
         if let Ok(noted) = &listing.newest {
@@ -88,6 +93,7 @@ fn ensembles(listings: &[Listing]) -> io::Result<Vec<Ensemble>> {
             }
         }
     }
+
     let mut all: Vec<Ensemble> = found.into_values().collect();
     if all.len() > 1 {
         for known in &mut all {
@@ -96,6 +102,7 @@ fn ensembles(listings: &[Listing]) -> io::Result<Vec<Ensemble>> {
             known.changed = changed.map_err(|problem| listing.failure(problem))?.max(known.changed);
         }
     }
+
     all.sort_unstable();
     Ok(all)
 }

@@ -108,6 +108,7 @@ pub(super) fn expiry(
 ) -> Option<impl Fn(&Object) -> bool + use<>> {
     let keep = u64::try_from(keep.as_millis()).unwrap_or(u64::MAX);
     let oldest = now_milliseconds.checked_sub(keep).filter(|_| keep > 0)?;
+
     let mut begin = None;
     let mut old_times = BTreeSet::new();
     let mut kept = BTreeSet::new();
@@ -124,17 +125,20 @@ pub(super) fn expiry(
         }
     }
     let (begin, revision) = begin?;
+
     // Keep each ensemble that `own` cannot have been restored from. Its backup may be the last copy of its data.
     kept.extend(objects.iter().filter_map(|object| match *object {
         Object::Snapshot { ensemble, revision: other, .. } if !may_descend(revision, other) => Some(ensemble),
         _ => None,
     }));
+
     // The first snapshot of a restored ensemble has the time of its backup. So only a second snapshot older than `keep`
     // proves that the ensemble has run that long.
     let outlived_others = old_times.len() > 1;
     // Only ensembles in this listing may expire. One that appears later is new.
     let others: BTreeSet<u64> =
         objects.iter().map(|object| object.ensemble()).filter(|id| !kept.contains(id)).collect();
+
     Some(move |object: &Object| match *object {
         _ if object.ensemble() != own => outlived_others && others.contains(&object.ensemble()),
         Object::Snapshot { index, .. } => index < begin,

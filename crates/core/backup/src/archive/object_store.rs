@@ -130,6 +130,7 @@ impl<S: Storage> FolderStore<S> {
             created => created?,
         };
         crash_site("backup.after-create");
+
         let mut written = 0;
         let mut synced = 0;
         for piece in pieces {
@@ -142,6 +143,7 @@ impl<S: Storage> FolderStore<S> {
                 synced = written;
             }
         }
+
         crash_site("backup.before-sync");
         self.folder().sync(&file)?;
         crash_site("backup.before-rename");

@@ -148,6 +148,7 @@ fn replay(
     let from = listing.place.clone();
     let mut state = read_snapshot(&mut *from.read()?, start, protocols).map_err(|problem| listing.failure(problem))?;
     let mut last = LogId::new(Term(0), Index(start.last()));
+
     let mut to_replay = Vec::new();
     let mut reached = start.last();
     for object in &listing.objects {
@@ -159,6 +160,7 @@ fn replay(
             to_replay.push(*object);
         }
     }
+
     let mut is_reached = false;
     'objects: for (object, entries) in to_replay.iter().zip(read_ahead(&from, to_replay.clone())?) {
         let &Object::Entries { first, last: end, .. } = object else { continue };
@@ -178,6 +180,7 @@ fn replay(
             last = LogId::new(entry.term, Index(index));
         }
     }
+
     is_reached |= matches!(until, Until::Revision(wanted) if state.revision() >= wanted);
     Ok((Restored { state, last: (last.term.0, last.index.0), ensemble_id, from, others: Vec::new() }, is_reached))
 }
@@ -204,11 +207,13 @@ fn check_end(own: &Listing, all: &[Listing], restored: &Restored, until: Until) 
             return Err(RestoreError::Gap { before: end, after, missing });
         }
     }
+
     if let Err(problem) = &own.newest {
         let advice =
             format!("Without it, deleted objects may go unnoticed. Use --at {} for the last moment", end.revision);
         return Err(own.failure(format!("{problem}. {advice}")).into());
     }
+
     match until {
         Until::Revision(wanted) => Err(RestoreError::Failed(io::Error::other(format!(
             "revision {wanted} is not in the backup, which ends at revision {} (entry {})",

@@ -81,6 +81,7 @@ fn runs(objects: &[Object]) -> Vec<Run<'_>> {
             run.span.snapshots += 1;
             continue;
         }
+
         let span = ArchiveSpan { ensemble_id: ensemble, start: point, end: point, snapshots: 1, problem: None };
         let mut run = Run { span, reach: index, entries: Vec::new() };
         let following = |reach: u64| Object::Entries { ensemble, first: reach.saturating_add(1), last: u64::MAX };

@@ -96,6 +96,7 @@ impl ArchiveWorker {
             let member = member.clone();
             spawn("backup-check", move || guard::run(&place, &member, &stopped))?;
         }
+
         let uploader = Uploader {
             writer: ArchiveWriter::new(own, options.clone()),
             options: options.clone(),
@@ -110,6 +111,7 @@ impl ArchiveWorker {
             stalled_at: None,
             member: member.clone(),
         };
+
         let worker =
             ArchiveWorker { uploader: Arc::new(Mutex::new(uploader)), options, member, waiting, _checking: checking };
         spawn("backup", move || worker.run())
@@ -278,9 +280,11 @@ fn put_copy(shared: &Mutex<Uploader>, options: &BackupOptions, copy: FullCopy) {
     };
     let result = copy.put(&mut *store);
     lock(shared).finish_copy(object, &result);
+
     if std::mem::replace(&mut lock(shared).is_deleting, true) {
         return;
     }
+
     let failing_for = lock(shared).copies_fail_since.map_or(Duration::ZERO, |since| since.elapsed());
     let deleted = Outline::read(&mut *store).and_then(|Outline { objects, keys, .. }| {
         let noted = if result.is_ok() { expiry::note_keys(&mut *store, &keys, options) } else { Ok(()) };

@@ -208,12 +208,14 @@ impl ArchiveWriter {
             self.progress = self.read_progress(store, ensemble)?;
             self.reconcile_waiting(published);
         }
+
         if let Some(progress) = self.progress.as_mut().filter(|_| !self.waiting.is_empty()) {
             let first = self.first;
             let last = self.first + self.waiting.len() as u64 - 1;
             let object = Object::Entries { ensemble, first, last };
             let put = store.put(&object.name(), &mut std::iter::once(Ok(encode_entries(first - 1, &self.waiting))));
             let bytes = put.map_err(|problem| named(&object.name(), &problem))?;
+
             progress.reached = last;
             if progress.newest_snapshot == 0 {
                 // The snapshot interval starts with the first change.
@@ -293,14 +295,17 @@ impl ArchiveWriter {
         let Outline { mut objects, run_ends, keys, .. } = Outline::read(store)?;
         objects.retain(|object| object.ensemble() == ensemble);
         self.has_other_keys = has_other_keys(&keys, &self.options);
+
         self.newest = Newest::default();
         let real = objects.iter().filter(|object| matches!(object, Object::Snapshot { .. })).chain(&run_ends);
         real.filter(|object| object.ensemble() == ensemble).for_each(|object| self.newest.add(*object));
         let Some(Object::Snapshot { index, time_milliseconds: newest_snapshot, .. }) = self.newest.snapshot else {
             return Ok(None);
         };
+
         let reached = reach(&objects, ensemble, index);
         self.saved = reached;
+
         let ends = objects.iter().filter_map(|object| match *object {
             Object::Entries { last, .. } => Some(last),
             Object::Snapshot { .. } => None,

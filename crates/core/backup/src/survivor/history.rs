@@ -62,6 +62,7 @@ impl History {
         protocols: &[Arc<dyn Protocol>],
     ) -> io::Result<History> {
         check_one_ensemble(survivors)?;
+
         let mut newest =
             survivors.iter_mut().max_by_key(|survivor| survivor.snapshot.as_ref().map(|meta| meta.last.index));
         let term_starts = newest.as_mut().map(|survivor| survivor.snapshots.term_starts()).unwrap_or_default();
@@ -72,9 +73,11 @@ impl History {
                 (start, State::new(&specs(protocols)))
             }
         };
+
         let known: Spans = survivors.iter().flat_map(|survivor| survivor.entries.spans.as_slice()).copied().collect();
         let mut ends = known.as_slice().iter().rev().map(|span| span.last);
         let target = ends.find(|end| known.next_toward(start.last, *end).is_some()).unwrap_or(start.last);
+
         let mut last = start.last;
         let mut membership = start.membership;
         let mut taken = Spans::default();
@@ -90,8 +93,10 @@ impl History {
             state.reclaim(usize::MAX);
             taken.add(Span { last, ..span });
         }
+
         Roster::check(&membership, &Release::own(protocols, NEWEST_VERSION))
             .map_err(|reason| io::Error::other(format!("this version {reason}. Start a newer version")))?;
+
         let is_replaced = |committed: LogId| {
             let is_overwritten =
                 term_starts.iter().any(|first| first.term > committed.term && first.index <= committed.index);
@@ -100,6 +105,7 @@ impl History {
             committed < last && !is_covered && taken.holding(committed).is_none()
         };
         let conflicts = survivors.iter().filter(|survivor| is_replaced(survivor.mark.committed));
+
         Ok(History {
             state,
             last: (last.term.0, last.index.0),

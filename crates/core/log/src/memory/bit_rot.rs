@@ -138,9 +138,11 @@ impl Disk {
         if writes.is_empty() {
             return None;
         }
+
         let misdirection = self.misdirection.take()?;
         let mut rng = Random(misdirection.seed);
         let (offset, bytes) = writes[rng.below(writes.len())];
+
         // The fault hits the whole write in half of the cases, and otherwise a random range of its sectors.
         let sectors = bytes.len().div_ceil(SECTOR);
         let (first, count) = if rng.percent(50) {
@@ -151,6 +153,7 @@ impl Disk {
         };
         let begin = first * SECTOR;
         let end = bytes.len().min((first + count) * SECTOR);
+
         let durable = &self.inodes.get(&inode)?.durable;
         let old = (offset + begin..offset + end).map(|at| durable.get(at).copied().unwrap_or(0)).collect();
         let new = bytes[begin..end].to_vec();

@@ -85,6 +85,7 @@ impl Refused {
             writer.u8(code);
             numbers.iter().for_each(|&number| writer.u64(number));
         };
+
         match self {
             Refused::Unknown(id) => code(1, &[id.0]),
             Refused::Exists(id) => code(2, &[id.0]),

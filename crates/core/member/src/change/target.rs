@@ -36,6 +36,7 @@ pub(crate) fn target(
     let mut roster = Roster::of(membership);
     roster.version += 1;
     roster.leaving = None;
+
     let id = match change {
         MembershipChange::Add { member, learner } => add(&mut target, &mut roster, member, *learner, change_context)?,
         MembershipChange::Promote { id } => {
@@ -60,6 +61,7 @@ pub(crate) fn target(
             id
         }
     };
+
     target.notes = roster.encode();
     Ok((target, id))
 }
@@ -111,10 +113,12 @@ fn add(
     if is_taken(wanted) {
         return Err(Refused::Exists(member.id));
     }
+
     let id = if wanted == 0 { next_free(roster.last_id, is_taken) } else { next_number(wanted, roster.last_id) };
     // With a new number, votes and acknowledgements of a removed member never count for the new member.
     assert!(id.0 > roster.last_id, "the number {} was given before", id.0);
     let member = MemberAddress { id, ..member.clone() };
+
     // The voters, and the learners that will be promoted automatically.
     let to_vote = target.voters.len() + target.learners.values().filter(|learner| learner.promote).count();
     if !learner && to_vote >= VOTERS_MAX {
@@ -123,6 +127,7 @@ fn add(
     if target.learners.len() >= change_context.learners_max {
         return Err(Refused::TooManyLearners { limit: change_context.learners_max as u64 });
     }
+
     target.learners.insert(id, Learner { promote: !learner });
     roster.last_id = id.0;
     roster.members.insert(

@@ -132,6 +132,7 @@ impl Dispatcher {
         if view.revision() < from {
             return true;
         }
+
         let stopped_at = match view.unreclaimed_changes_of(self.table, from) {
             Some(changes) => deliver(&mut registry, changes, unguarded, large, work),
             // A compaction or a snapshot has removed undispatched changes, so any watch may have missed some.
@@ -140,6 +141,7 @@ impl Dispatcher {
                 None
             }
         };
+
         let dispatched = stopped_at.map_or(view.revision(), |revision| revision - 1);
         registry.dispatched = dispatched;
         registry.wake_readers();
@@ -190,8 +192,10 @@ fn deliver(
             registry.abandon(due);
             return Some(revision);
         }
+
         *work += 1 + registry.collect(&change, &mut due, &mut unguarded);
     }
+
     unguarded.finish();
     registry.deliver(due);
     None

@@ -206,6 +206,7 @@ impl Queue {
                 item => content.items.push_back(item),
             }
         }
+
         let lost = |(&token, &from_revision)| Item::Lost { token, from_revision, cause: Loss::Bytes };
         content.items.extend(resume_points.iter().map(lost));
         wake(content);

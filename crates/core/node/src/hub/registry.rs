@@ -199,11 +199,13 @@ impl Registry {
             }
             watches += 1;
         };
+
         self.index.matching(change.table, change.key, |&(mailbox, token)| visit(mailbox, token));
         self.digests.pass(due.revision - 1);
         let skipped = self.digests.matching(change, visit);
         unguarded.note(change, &notices);
         drop(notices);
+
         for mailbox in full {
             self.lose(mailbox, due.remove(mailbox).resume_points(due.revision), Loss::Bytes);
         }
@@ -265,11 +267,13 @@ impl Registry {
         if held <= limit.max(self.held_least + limit / 8) {
             return;
         }
+
         let bytes = |(mailbox, subscription): (&MailboxId, &Subscription)| {
             (Reverse(subscription.queue.bytes() + due.batches.get(mailbox).map_or(0, Batch::bytes)), *mailbox)
         };
         let mut fullest: Vec<_> = self.mailboxes.iter().map(bytes).collect();
         fullest.sort_unstable();
+
         for (Reverse(bytes), mailbox) in fullest {
             if bytes <= SMALL_MAILBOX_BYTES || self.held.bytes() + due.list_bytes <= limit - limit / 4 {
                 break;
@@ -279,6 +283,7 @@ impl Registry {
             self.held.free(queue.withdraw(self.group, &mut resume_points));
             resume_points.into_keys().for_each(|token| self.unwatch(mailbox, token));
         }
+
         self.held_least = self.held.bytes() + due.list_bytes;
     }
 

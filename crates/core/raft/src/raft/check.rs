@@ -35,6 +35,7 @@ impl<P: Payload> Raft<P> {
         let last = self.storage.log().last().index;
         assert!(durable == self.storage.ballot(), "the leader of term {} has {durable} on disk", self.storage.term());
         leader.peers.values().for_each(|peer| peer.check(last));
+
         let own = self.config.id;
         let held = |id| {
             if id == own {
@@ -50,6 +51,7 @@ impl<P: Payload> Raft<P> {
             "{agreed} is agreed, but only {} committed",
             self.storage.commit()
         );
+
         let indexes = self.storage.commit().0 + 1..=last.0;
         let weight: usize =
             indexes.filter_map(|entry_index| self.storage.log().get(Index(entry_index))).map(Entry::weight).sum();

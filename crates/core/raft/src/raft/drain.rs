@@ -60,6 +60,7 @@ impl<P: Payload> Raft<P> {
         if count == 0 || most == 0 {
             return Vec::new();
         }
+
         let mut apply = Vec::with_capacity(count.min(MAX_APPLY_CAPACITY));
         let mut weight = 0usize;
         for (index, entry) in self.unapplied().take(count) {
@@ -69,11 +70,13 @@ impl<P: Payload> Raft<P> {
             }
             apply.push(Committed { index, term: entry.term, body: entry.body.clone(), tag: None });
         }
+
         if let Some(last) = apply.last() {
             self.storage.apply_to(last.index);
         }
         let waits = weight > most || self.storage.applied() < self.held_from();
         assert!(apply.len() == count || waits, "committed entries that are not applied are in the log");
+
         for committed in &mut apply {
             let tag = self.proposals.resolve(LogId::new(committed.term, committed.index), &mut self.outbox);
             committed.tag = match &committed.body {

@@ -64,6 +64,7 @@ impl<P: Payload> Raft<P> {
                     Follower { deposed: true, .. } => Trigger::Deposed,
                     Follower { leader, .. } => Trigger::TimedOut { leader },
                 };
+
                 // A lost connection to an earlier term's leader starts no fast failover, so this counts as a timeout.
                 let is_stale = former.leader.is_none() && former.lost.is_some();
                 former.silent |= matches!(trigger, Trigger::TimedOut { .. }) || is_stale;

@@ -113,6 +113,7 @@ impl<P: Payload> Raft<P> {
     /// Asks for the evicted entries that the state machine and the peers need next.
     pub(super) fn queue_fetches(&mut self) {
         self.fetches.release(self.storage.applied());
+
         let config = &self.config;
         let end = self.fetched_to();
         let held_from = self.held_from();
@@ -121,6 +122,7 @@ impl<P: Payload> Raft<P> {
             let fetch = self.fetch_after(Reader::Apply, end, config.max_append_weight);
             wanted.extend(fetch.map(|fetch| Fetch { last: fetch.last.min(self.storage.commit()), ..fetch }));
         }
+
         for (&id, peer) in self.role_state.peers() {
             if let ProgressState::Stream { next, inflight, .. } = &peer.flow
                 && *next <= held_from
@@ -131,6 +133,7 @@ impl<P: Payload> Raft<P> {
                 wanted.extend(self.fetch_after(Reader::Peer(id), next.previous(), weight));
             }
         }
+
         for fetch in wanted {
             assert!(fetch.last <= self.storage.durable().to(), "{} is evicted and not durable", fetch.last);
             if self.fetches.begin(fetch.reader) {

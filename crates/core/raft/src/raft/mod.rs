@@ -154,6 +154,7 @@ impl<P: Payload> Raft<P> {
             }
             _ => {}
         }
+
         let leader = message.is_from_leader().then_some(from);
         let answered = matches!(message, Message::PreVoteResponse { .. } | Message::RequestVoteResponse { .. });
         let is_candidate = matches!(self.role_state, RoleState::PreCandidate(_) | RoleState::Candidate(_));
@@ -166,6 +167,7 @@ impl<P: Payload> Raft<P> {
             // The campaign failed because of a stale term, so the retry need not wait for a full timeout.
             self.outbox.reset_timer(TimerReset::Quick);
         }
+
         self.receive_in_term(envelope);
     }
 

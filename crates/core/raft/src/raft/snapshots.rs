@@ -30,10 +30,12 @@ impl<P: Payload> Raft<P> {
         if last.index <= self.storage.commit() || !self.is_valid_snapshot(&meta) {
             return;
         }
+
         if last.term > self.storage.term() {
             // The snapshot arrived before any message of its term.
             self.become_follower(last.term, None, Cause::SnapshotOfLaterTerm(last.term));
         }
+
         let membership_before = self.storage.log().membership().clone();
         if self.storage.log().holds(last) {
             // Commit first: a leader subtracts these entries from its uncommitted bytes, so they must still be there.
@@ -41,6 +43,7 @@ impl<P: Payload> Raft<P> {
         }
         self.storage.install(meta);
         self.outbox.report_installed(last);
+
         while let Some((_, tag)) = self.proposals.take_upto(last.index) {
             self.outbox.refuse(tag, RaftRefusal::Covered);
         }
@@ -49,6 +52,7 @@ impl<P: Payload> Raft<P> {
         {
             self.outbox.refuse(tag, RaftRefusal::Covered);
         }
+
         if *self.storage.log().membership() != membership_before {
             self.membership_changed();
         }

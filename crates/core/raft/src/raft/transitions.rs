@@ -75,6 +75,7 @@ impl<P: Payload> Raft<P> {
         if !same_term {
             self.storage.set_ballot(Ballot::unvoted(term));
         }
+
         let was_leader = matches!(self.role_state, RoleState::Leader(_));
         // A member that was free to vote stays free, unless it learns of a leader. A later term alone is not enough.
         let silent = leader.is_none()
@@ -91,11 +92,13 @@ impl<P: Payload> Raft<P> {
             RoleState::Leader(_) => None,
         };
         let deposed = was_leader && leader.is_none() && !same_term;
+
         if leader.is_some() {
             self.outbox.reset_timer(TimerReset::Election);
         } else if was_leader {
             self.outbox.reset_timer(if deposed { TimerReset::Quick } else { TimerReset::Election });
         }
+
         self.set_role(
             RoleState::Follower(Follower { leader, silent, lost, deposed, offered, ..Follower::default() }),
             cause,

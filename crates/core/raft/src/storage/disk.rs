@@ -179,9 +179,11 @@ impl<P: Payload> Recovered<P> {
                 return Err(Inconsistent::BallotWentBack { from, to });
             }
         }
+
         if let Some(cut) = write.cut.filter(|&cut| cut <= self.base.last.index) {
             return Err(Inconsistent::CutBelowBase { base: self.base.last, cut });
         }
+
         let mut end = write.cut.map_or(self.last(), |cut| self.id_upto(cut.previous()));
         if let Some(base) = &write.base {
             if base.last.index < self.base.last.index {
@@ -194,6 +196,7 @@ impl<P: Payload> Recovered<P> {
         if end != write.previous {
             return Err(Inconsistent::Gap { end, expected: write.previous });
         }
+
         let mut last = end;
         for entry in &write.append {
             let sound = !matches!(&entry.body, Body::Membership(membership) if membership.validate().is_err());

@@ -39,6 +39,7 @@ impl<P: Payload> Storage<P> {
         let missing = recovered.missing;
         let mut log = Log::restore(recovered);
         let mut durable = Durable::restore(ballot, log.last().index);
+
         let mut commit = log.base().index;
         if let Some(loaded) = loaded.filter(|loaded| loaded.last.index > commit) {
             commit = loaded.last.index;
@@ -48,6 +49,7 @@ impl<P: Payload> Storage<P> {
                 log.rebase(loaded);
             }
         }
+
         let term = ballot.term.max(log.last().term);
         Self {
             ballot: if term > ballot.term { Ballot::unvoted(term) } else { ballot },

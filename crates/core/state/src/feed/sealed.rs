@@ -48,6 +48,7 @@ impl SealedPage {
         if row_count > ROWS_MAX || text_bytes > usize::from(u16::MAX) {
             return None;
         }
+
         let (first_revision, first) = entries.clone().next()?;
         let mut first_changes = first.first.unpack();
         let first_key = first_changes.next().map_or(&[][..], |change| change.key);
@@ -55,6 +56,7 @@ impl SealedPage {
         let mut rows = Vec::with_capacity(row_count);
         let mut text = Vec::with_capacity(first_key.len() + text_bytes);
         text.extend_from_slice(first_key);
+
         for (revision, entry) in entries {
             entry.first.append_text(first_key, &mut text);
             rows.extend_from_slice(entry.first.parts()?.1);
@@ -70,6 +72,7 @@ impl SealedPage {
                 rows_end: rows.len().try_into().ok()?,
             });
         }
+
         Some(SealedPage {
             revision: first_revision,
             time_milliseconds: first.time_milliseconds,

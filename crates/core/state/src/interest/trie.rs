@@ -83,6 +83,7 @@ impl<W: Ord> Trie<W> {
                 }
             }
         }
+
         add(self.node_mut(at).subscribers(reach), subscriber)
     }
 

@@ -50,6 +50,7 @@ impl<E, F: FnMut(&[u8]) -> Result<(), E>> SnapshotBuilder<F> {
         let mut headers: Vec<TableHeader> = tables.iter().map(|spec| TableHeader::new(spec, count(spec))).collect();
         headers.retain(|header| !header.id.is_optional() || header.rows > 0);
         headers.sort_by_key(|header| header.id);
+
         let mut builder = SnapshotBuilder {
             take,
             chain: ChainWriter::default(),
@@ -60,6 +61,7 @@ impl<E, F: FnMut(&[u8]) -> Result<(), E>> SnapshotBuilder<F> {
             hash: RunningHash::default(),
             bytes: 0,
         };
+
         let begin = Begin { revision, compacted: revision, time_milliseconds, tables: headers, own_points: Vec::new() };
         put_begin(&mut builder.block, &begin);
         builder.close(BEGIN)?;

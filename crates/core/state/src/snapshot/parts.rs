@@ -53,12 +53,14 @@ impl Begin {
         if !(1..=FORMAT_VERSION).contains(&version) {
             return Err(BlockError::Version(version));
         }
+
         let revision = input.integer()?;
         let compacted = input.integer()?;
         let time_milliseconds = input.integer()?;
         require(revision >= FIRST_REVISION, "its revision is below the first")?;
         require(revision < u64::MAX, "its revision is the last there could be")?;
         require(compacted <= revision, "it is compacted ahead of its revision")?;
+
         let mut tables: Vec<TableHeader> = Vec::new();
         for _ in 0..input.integer()? {
             let id = TableId(input.byte()?);
@@ -67,6 +69,7 @@ impl Begin {
             require(tables.last().is_none_or(|last| last.id < id), "its tables are not in order")?;
             tables.push(TableHeader { id, history, rows });
         }
+
         let mut own_points: Vec<(TableId, u64)> = Vec::new();
         for _ in 0..if version >= OWN_POINTS_VERSION { input.integer()? } else { 0 } {
             let table = TableId(input.byte()?);
@@ -76,6 +79,7 @@ impl Begin {
             require(compacted < point && point <= revision, "a compaction point is out of range")?;
             own_points.push((table, point));
         }
+
         require(input.is_empty(), "bytes follow its tables")?;
         Ok(Begin { revision, compacted, time_milliseconds, tables, own_points })
     }

@@ -151,6 +151,7 @@ impl Blocks {
             } else {
                 changes.skip_within(revision, skipped);
             }
+
             for change in std::mem::take(&mut skipped) + 1..=summary.changes {
                 self.change(block, revision, &changes.next_ref().expect("the summary counted it").1);
                 written += 1;

@@ -69,6 +69,7 @@ impl State {
         let position = self.position(table);
         let earlier_changes = self.count_change(table);
         let replaced = self.tables.change(position, |rows| rows.put(key, value, lease, revision, earlier_changes));
+
         let key_hash = KeyHash::new(table, key);
         let mut before_lease = LeaseId::NONE;
         if let Some(before) = &replaced.before {
@@ -78,6 +79,7 @@ impl State {
         self.hash.add_row(key_hash, &replaced.after);
         self.allocated_bytes += CHANGE_OVERHEAD_BYTES + weight(key, &replaced.after);
         self.leases.reattach(before_lease, lease, table, key);
+
         if !self.catalog.is_versioned(table) {
             return;
         }

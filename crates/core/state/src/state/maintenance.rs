@@ -24,6 +24,7 @@ impl State {
                 if indexed.is_none() && !is_deletion {
                     return;
                 }
+
                 let position = catalog.position(change.table).expect("a change is of a declared table");
                 tables.change(position, |table| {
                     if let Some(past) = &mut table.past {
@@ -31,6 +32,7 @@ impl State {
                     }
                 });
             });
+
             budget = budget.saturating_sub(used);
             waiting += feed.reclaimable();
         }

@@ -341,6 +341,7 @@ impl State {
         {
             return Ok(usize::from(history.row_at(key, revision).is_some()));
         }
+
         let present = history.table.rows.count(from, to);
         let count_by_keys = || {
             let mut range = RangeAt::new(history, from, to, revision);
@@ -350,6 +351,7 @@ impl State {
         if changes_left < self.feed(table).count_above(revision) {
             return Ok(count_by_keys());
         }
+
         // Undo the effect of each later change on the count. Deletions are added first, so that the sum cannot
         // underflow.
         let mut created = 0;
@@ -362,6 +364,7 @@ impl State {
             }
             changes_left -= 1;
             work::read(0);
+
             if change.table != table || !within(change.key, from, to) {
                 continue;
             }
@@ -371,6 +374,7 @@ impl State {
                 _ => {}
             }
         }
+
         debug_assert!(
             present + deleted >= created,
             "{created} rows of {table} were created since revision {revision}, more than there can be"

@@ -98,6 +98,7 @@ impl State {
             created = FIRST_REVISION;
             modified = FIRST_REVISION;
         }
+
         if created == 0 || modified < created || !(1..u64::MAX - 1).contains(&version) {
             return Err(ImportError::Numbers { created, modified, version });
         }
@@ -108,6 +109,7 @@ impl State {
         if bytes > MAX_ROW_BYTES {
             return Err(ImportError::TooLarge(bytes));
         }
+
         Ok(RowNumbers { created, modified, version, lease })
     }
 }

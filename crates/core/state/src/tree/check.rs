@@ -20,6 +20,7 @@ pub(super) fn check<V>(root: &Slot<V>) {
             assert!(!in_partition, "below a partitioned branch there are branches");
             continue;
         };
+
         if in_partition {
             assert!(
                 matches!(slot, Slot::Branch { label, .. } if label.len() == 0),
@@ -31,6 +32,7 @@ pub(super) fn check<V>(root: &Slot<V>) {
             );
         }
         check_branch(node, in_partition);
+
         let first = node.head.terminals();
         waiting.extend(
             node.slots().iter().enumerate().map(|(index, slot)| (slot, node.head.is_partitioned() && index >= first)),
@@ -54,6 +56,7 @@ fn check_branch<V>(node: &Branch<V>, in_partition: bool) {
         node.slots().iter().all(|slot| !matches!(slot, Slot::Vacant | Slot::ByteList(_))),
         "no slot of a node is vacant"
     );
+
     let most = if in_partition || node.head.is_partitioned() { WIDTH } else { WIDE };
     assert!(node.fan_out() >= 1 && node.fan_out() <= most, "1 to {most} children, not {}", node.fan_out());
     assert_eq!(node.head.is_wide(), node.fan_out() > WIDTH, "a branch is wide if it has many children");
@@ -63,6 +66,7 @@ fn check_branch<V>(node: &Branch<V>, in_partition: bool) {
             "the terminal is a leaf that ends here"
         );
     }
+
     let bytes: Vec<u8> = (0..node.slots().len()).filter_map(|index| node.byte(index)).collect();
     let slots = &node.slots()[node.head.terminals()..];
     assert_eq!(bytes.len(), slots.len(), "every slot but the terminal has a byte");
@@ -70,6 +74,7 @@ fn check_branch<V>(node: &Branch<V>, in_partition: bool) {
         check_partitions(&bytes, slots);
         return;
     }
+
     assert!(
         in_partition || node.head.is_terminal() || bytes.first() != bytes.last(),
         "a branch with one key byte is part of an edge: {:?} {bytes:?} {}",
@@ -82,6 +87,7 @@ fn check_branch<V>(node: &Branch<V>, in_partition: bool) {
         bytes.chunk_by(|a, b| a == b).all(|run| run.len() <= WIDTH),
         "a run is searched one by one, so it is short"
     );
+
     for at in 1..bytes.len() {
         if bytes[at - 1] == bytes[at] {
             match (&slots[at - 1], &slots[at]) {

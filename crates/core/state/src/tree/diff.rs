@@ -80,6 +80,7 @@ impl<'a, V: Value + PartialEq> Diff<'a, V> {
                 }
                 (Some(old), Some(new)) => (old, new),
             };
+
             let order = self.old.key().cmp(self.new.key());
             match (order, old, new) {
                 (Ordering::Equal, Here::Leaf(_, before), Here::Leaf(_, after)) => {

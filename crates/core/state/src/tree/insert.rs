@@ -66,6 +66,7 @@ pub(super) fn add<V: Value>(version: &mut Version<V>, slot: &mut Slot<V>, rest: 
         *slot = edge(version.stamp(), rest, leaf);
         return;
     }
+
     let mut slot = slot;
     let mut rest = rest;
     let mut in_partition = false;
@@ -74,6 +75,7 @@ pub(super) fn add<V: Value>(version: &mut Version<V>, slot: &mut Slot<V>, rest: 
             EdgeMatch::Diverges(at) => return split(version, slot, at, rest, leaf),
             EdgeMatch::Branch(length) => rest = &rest[length..],
         }
+
         let node = slot.branch_mut();
         match insert_step(version, node, rest, in_partition) {
             InsertStep::Add(index) => return add_leaf(version, node, index, rest, leaf),
@@ -113,6 +115,7 @@ fn insert_step<V: Value>(
         let Some(&byte) = rest.first() else {
             return InsertStep::Add(index);
         };
+
         let obstacle = if to_partition {
             let partition = node.slots()[index].branch().expect("a partitioned branch has partitions");
             match partition.search(rest) {
@@ -122,6 +125,7 @@ fn insert_step<V: Value>(
         } else {
             obstacle(node, rest, if in_partition { WIDTH } else { WIDE }, in_partition)
         };
+
         match obstacle {
             Obstacle::None | Obstacle::Pair(_) if to_partition => return InsertStep::Enter(index),
             Obstacle::None => return InsertStep::Add(index),

@@ -293,9 +293,11 @@ impl Shared {
                 length_field[1..].copy_from_slice(&length.to_le_bytes());
             }
         }
+
         // SAFETY: the size is not zero, for the count is part of it.
         let start = unsafe { alloc(layout) };
         let Some(start) = NonNull::new(start) else { handle_alloc_error(layout) };
+
         let mut filled = 0;
         let mut add = |part: &[u8]| {
             assert!(part.len() <= layout.size() - filled, "the parts are as long as they were before");

@@ -67,11 +67,13 @@ fn rank<V>(root: &Slot<V>, key: &[u8], inclusive: bool) -> usize {
                 Ordering::Equal | Ordering::Greater => smaller,
             };
         };
+
         let Some(below) = strip_prefix(rest, label) else {
             // The key diverges inside the edge, so the whole subtree is either smaller or greater.
             return smaller + if label < rest { slot.count() } else { 0 };
         };
         rest = below;
+
         match node.search(rest) {
             SearchResult::Missing(index) => return smaller + before(node, index),
             SearchResult::Found(index) => {

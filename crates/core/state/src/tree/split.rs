@@ -101,6 +101,7 @@ fn push_down_slots<V>(stamp: Stamp, slots: &mut KeyedSlots<V>, run: Range<usize>
             _ => unreachable!("a run is of leaves"),
         })
         .collect();
+
     let first = leaves[0].0;
     let last = leaves[leaves.len() - 1].0;
     let shared = common(first.as_slice(), last.as_slice());
@@ -114,6 +115,7 @@ fn push_down_slots<V>(stamp: Stamp, slots: &mut KeyedSlots<V>, run: Range<usize>
             Some((&byte, label)) => below.push((byte, leaf(label))),
         }
     }
+
     let node = single(stamp, terminal, below.into_iter());
     let slot = edge(stamp, &first.as_slice()[..shared], Target::Branch(node));
     slots.insert(run.start, (byte, slot));

@@ -272,6 +272,7 @@ fn free_made<V>(root: Slot<V>, parent: Stamp) -> Vec<V> {
         {
             label.free();
         }
+
         match slot {
             Slot::Vacant | Slot::ByteList(_) => {}
             Slot::Leaf { value, created, .. } | Slot::LongLeaf { value, created, .. } => {

@@ -191,6 +191,7 @@ impl<'a, V: Value> Walk<'a, V> {
             }
             None => self.restart(),
         }
+
         let mut shared = self.key.len().min(shared);
         loop {
             let at = self.key.len();

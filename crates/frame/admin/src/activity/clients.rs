@@ -197,6 +197,7 @@ impl TalkersReport {
         let is_wanted = |share: &ProtocolShare| query.protocol.as_ref().is_none_or(|name| *name == share.name);
         let wanted = shares.iter().filter(|(_, share)| is_wanted(share));
         let wanted: BTreeMap<ProtocolId, String> = wanted.map(|(id, share)| (*id, share.name.clone())).collect();
+
         let mut talkers = Vec::new();
         for ((protocol, name), totals) in group(recent, query.by) {
             if let Some((_, share)) = shares.iter_mut().find(|(id, _)| *id == protocol) {
@@ -211,6 +212,7 @@ impl TalkersReport {
             };
             Talker { protocol: protocol.clone(), name, totals }
         });
+
         let talker = query.talker.as_deref().map(|name| Name::of(query.by, name.parse().ok(), Some(name)));
         let open = recent.open.iter().filter(|open| talker.is_none_or(|name| name == Name::of_open(query.by, open)));
         let open: Vec<_> =
@@ -225,6 +227,7 @@ impl TalkersReport {
             slowest_microseconds: meter.slowest_microseconds(),
             totals,
         });
+
         TalkersReport {
             window_microseconds: microseconds(recent.window),
             protocols: shares.into_iter().map(|(_, share)| share).collect(),

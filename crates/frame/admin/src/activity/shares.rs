@@ -78,11 +78,13 @@ fn since_start(admin: &Admin, member: &Handle) -> Vec<(ProtocolId, ProtocolShare
         };
         (id, share)
     };
+
     let mut shares = Vec::new();
     for (slot, options) in admin.served().filter_map(|slot| Some((slot, slot.protocol.as_ref()?))) {
         let busy = slot.server().map_or(0, |server| microseconds(server.busy_time()));
         shares.push(share(options.id, slot.name(), slot.component.title, busy));
     }
+
     for shared in admin.protocols().filter_map(|options| options.front_end.shared) {
         let id = (shared.protocol)().id();
         if shares.iter().all(|(known, _)| *known != id) {

@@ -176,6 +176,7 @@ fn leadership<'a>(diaries: &'a [MemberDiary], entries: &'a [DiaryEntry]) -> Vec<
     let last = known.entry;
     let before = KnownLeader::last(entries.iter().filter(|entry| entry.term < last.term));
     let election = known.has_election().then(|| Election { entry: last, before, cause: Cause::of(last, entries) });
+
     let reports = || diaries.iter().filter_map(|diary| diary.report.as_ref());
     let leaders = reports().filter_map(|report| Some((report.leader.as_deref()?, report.term)));
     let present = leaders.filter(|(_, term)| *term >= last.term).max_by_key(|(_, term)| *term);
@@ -191,6 +192,7 @@ fn leadership<'a>(diaries: &'a [MemberDiary], entries: &'a [DiaryEntry]) -> Vec<
         (None, Some(election)) => Statement::ElectedLast(election),
         (None, None) => return vec![Statement::FollowedLast(known)],
     };
+
     let mut all = vec![first];
     all.extend((!last.facts.yes.is_empty()).then_some(Statement::Votes(&last.facts)));
     all.extend((!conditions(&last.facts).is_empty()).then_some(Statement::Conditions(&last.facts)));

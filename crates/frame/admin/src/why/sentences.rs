@@ -15,6 +15,7 @@ pub fn answer(diaries: &[MemberDiary], entries: &[DiaryEntry], now: u64) -> Vec<
 fn line(statement: Statement<'_>, now: u64) -> String {
     let since = |entry: &DiaryEntry| moment(entry.unix_milliseconds, now);
     let at = |entry: &DiaryEntry| time_of_day(entry.unix_milliseconds);
+
     match statement {
         Statement::NoElection => "The election logs contain no election.".to_owned(),
         Statement::Leads(election) => {

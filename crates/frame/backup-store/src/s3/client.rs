@@ -76,11 +76,13 @@ pub(super) fn build(checked: &Checked, environment: &Environment) -> io::Result<
     let Checked { bucket, source, options, .. } = checked;
     // This fails if a provider is installed already, which is as good.
     let _ = tokio_rustls::rustls::crypto::ring::default_provider().install_default();
+
     let region = options.region.clone().or_else(|| environment.get("AWS_REGION"));
     let region = region.or_else(|| environment.get("AWS_DEFAULT_REGION")).unwrap_or_else(|| "us-east-1".to_owned());
     if !is_name(&region) {
         return Err(io::Error::other("AWS_REGION or AWS_DEFAULT_REGION is no region. Set backup.s3_region"));
     }
+
     let credentials = source.provider(environment, &region, |role| {
         let builder = ClientBuilder::new().no_proxy().timeout(CONNECT_TIMEOUT);
         match role {
@@ -91,6 +93,7 @@ pub(super) fn build(checked: &Checked, environment: &Environment) -> io::Result<
             Role::Container | Role::Instance => finished(builder.tls_certs_only(authorities(checked)?)),
         }
     })?;
+
     let http = proxied(ClientBuilder::new().no_proxy(), environment)?;
     let http = connector(http, checked, options.endpoint.as_deref())?;
     let mut builder = AmazonS3Builder::new()
@@ -99,6 +102,7 @@ pub(super) fn build(checked: &Checked, environment: &Environment) -> io::Result<
         .with_credentials(Arc::clone(&credentials))
         .with_retry(retries())
         .with_disable_bulk_delete(true);
+
     let endpoint = options.endpoint.clone().or_else(|| s3_in_china(bucket, &region));
     builder = match &endpoint {
         Some(endpoint) => builder
@@ -107,12 +111,14 @@ pub(super) fn build(checked: &Checked, environment: &Environment) -> io::Result<
         // Amazon's certificate covers no bucket with a dot in its name.
         None => builder.with_virtual_hosted_style_request(!bucket.contains('.')),
     };
+
     // Buckets with object lock need a checksum. Some other servers refuse Amazon's header for it.
     if options.endpoint.as_ref().is_none_or(|endpoint| endpoint.contains(".amazonaws.com")) {
         builder = builder.with_checksum_algorithm(Checksum::SHA256).with_http_connector(http);
     } else {
         builder = builder.with_http_connector(WithChecksum::new(http.0, credentials, region));
     }
+
     if let Some(key) = &options.kms_key {
         builder = builder.with_sse_kms_encryption(key);
     }

@@ -86,6 +86,7 @@ impl Role {
         };
         let optional = |key, name| (key, environment.get(name));
         let no_metadata = (Key::MetadataEndpoint, Some(String::new()));
+
         let settings = match (self, environment.get(RELATIVE_URI)) {
             (Role::WebIdentity, _) => vec![
                 no_metadata,
@@ -112,6 +113,7 @@ impl Role {
                 vec![(Key::MetadataEndpoint, endpoint.map(|endpoint| endpoint.trim_end_matches('/').to_owned()))]
             }
         };
+
         let given = settings.into_iter().filter_map(|(key, value)| Some((key, value?)));
         Ok(given.fold(AmazonS3Builder::new(), |builder, (key, value)| builder.with_config(key, value)))
     }

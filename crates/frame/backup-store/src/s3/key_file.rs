@@ -61,6 +61,7 @@ fn parse(text: &str, wanted: Option<&str>) -> Result<Values, String> {
             }
         }
     }
+
     let name = wanted.unwrap_or("default");
     match profiles.remove(&Some(name)).or_else(|| profiles.remove(&None)) {
         Some(values) => Ok(values),

@@ -179,12 +179,14 @@ pub(crate) fn charts(language: Language, snapshot: &Snapshot) -> Markup {
     let Some(last) = samples.last() else { return empty(language.of(words::NO_SAMPLES)) };
     let missing = window(samples).saturating_sub(samples.len()) as u64 * SAMPLE_MILLISECONDS;
     let start = samples[0].unix_milliseconds.saturating_sub(samples[0].milliseconds.saturating_add(missing));
+
     let drawn = points(samples, WIDTH);
     let has_election = |point: &Sample| {
         let time = point.unix_milliseconds.saturating_sub(point.milliseconds)..point.unix_milliseconds;
         snapshot.timeline.leaderships.iter().any(|leadership| time.contains(&leadership.start))
     };
     let elections = lines(&drawn, 0, has_election);
+
     let mut table = Table::new("samples").column(language.of(words::UNTIL));
     for series in Series::ALL {
         table = table.number_column(language.of(series.title()));
@@ -193,6 +195,7 @@ pub(crate) fn charts(language: Language, snapshot: &Snapshot) -> Markup {
         let cells = Series::ALL.map(|series| html! { (series.show_of(language, point)) });
         table.row([html! { (clock(point.unix_milliseconds)) }].into_iter().chain(cells));
     }
+
     html! {
         div.charts {
             @for series in Series::ALL {
@@ -213,15 +216,18 @@ fn chart(language: Language, series: Series, samples: &[Sample], drawn: &[Option
         || language.of(words::NO_WRITES).to_owned(),
         |(value, at)| words::highest(language, series.show(language, Some(value)), clock(at)),
     );
+
     let path = |value: &dyn Fn(&Sample) -> Option<u64>, is_area| {
         let places: Vec<_> = drawn.iter().map(|point| Some(series.place(value(point.as_ref()?)?, top))).collect();
         steps(&places, is_area)
     };
+
     let read_out = |point: Option<Sample>| {
         let text = |point: Sample| format!("{} {}", clock(point.unix_milliseconds), series.show_of(language, &point));
         point.map(text).unwrap_or_default()
     };
     let readouts: Vec<String> = points(samples, READOUTS).into_iter().map(read_out).collect();
+
     let bottom = series.show(language, Some(if series.is_latency() { FLOOR } else { 0 }));
     html! {
         figcaption { (title) span.note { (sentence) } }

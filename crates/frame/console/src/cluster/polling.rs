@@ -81,12 +81,14 @@ pub(super) async fn run(cluster: &Arc<Cluster>) -> Infallible {
         if !is_watched() {
             continue;
         }
+
         let mut requests = Requests::default();
         let mut leadership = cluster.admin.handle().map(Handle::leadership_changes);
         let mut changed: Option<Instant> = None;
         requests.begin_due(cluster, false);
         let _ = timeout(FIRST_WAIT, async { while requests.tasks.join_next().await.is_some() {} }).await;
         cluster.is_polling.send_replace(true);
+
         while is_watched() {
             sleep(TICK).await;
             leadership = leadership.or_else(|| cluster.admin.handle().map(Handle::leadership_changes));
@@ -97,6 +99,7 @@ pub(super) async fn run(cluster: &Arc<Cluster>) -> Infallible {
             }
             requests.begin_due(cluster, changed.is_some_and(|changed| changed.elapsed() < UNSETTLED_TIME));
         }
+
         cluster.is_polling.send_replace(false);
     }
 }

@@ -67,6 +67,7 @@ impl Timeline {
             if entry.facts.role.is_none() && !has_stopped {
                 continue;
             }
+
             let at = entry.unix_milliseconds;
             let left = following.remove(entry.member.as_str());
             // A member that was paused learns of the next leader late. Its entry would hide the time without one.
@@ -77,6 +78,7 @@ impl Timeline {
             {
                 left.end = left.end.max(Some(at));
             }
+
             // A pre-candidate still names the leader that it has lost.
             if let Some(leader) = entry.facts.leader.as_ref().filter(|_| entry.kind != DiaryKind::Campaign) {
                 let term = entry.term;
@@ -85,6 +87,7 @@ impl Timeline {
                 following.insert(&entry.member, term);
             }
         }
+
         let mut leaderships: Vec<Leadership> = terms.into_values().collect();
         // Only a late entry may tell an end, and clocks differ.
         let mut next_start = u64::MAX;

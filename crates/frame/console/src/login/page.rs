@@ -89,8 +89,10 @@ pub(super) async fn log_in(context: Context) -> Answer {
         }
         Err(other) => return Err(other),
     };
+
     info!(user = html::visible(&user), client = %context.client.address.ip(), protocol, "console login");
     context.audit(Kind::Login).user(&user).operation("login").subject(protocol).end(Outcome::Ok);
+
     let mut next = next_page(&context.query);
     // The user of a protocol comes for its data.
     if protocol != ACCOUNTS && next.page() == Link::default().page() {
@@ -189,6 +191,7 @@ async fn check_password(context: &Context, protocol: &str) -> Result<Login, Refu
     let (user, password) = credentials(context)?;
     let browser = context.admin().browser(protocol)?;
     let browser = browser.ok_or_else(|| Refusal::not_found(language.of(words::NO_LOGINS)))?;
+
     take_attempt(context).await?;
     let caller = context.login_caller(protocol);
     match context.admin().run(protocol, async move { browser.login(&caller, &user, &password).await }).await? {
@@ -258,10 +261,12 @@ async fn page(context: &Context, error: Option<&str>) -> Page {
     } else {
         html::notice(Tone::Warning, html! { (language.of(words::NOT_ENCRYPTED)) })
     };
+
     let as_operator = html! {
         p { (language.of(words::AS_OPERATOR_ABOUT)) }
         (html::command(language, "conclave console --config /etc/conclave/conclave.toml"))
     };
+
     let body = html! {
         (html::heading(language.of(words::LOG_IN), html! {}))
         @if let Some(error) = error {
@@ -298,6 +303,7 @@ fn form(context: &Context, protocols: &[(&str, &str)]) -> Markup {
     let chosen = chosen.or_else(|| preferences::last_login(&context.headers));
     let user =
         context.form.text("user").filter(|user| user.len() <= TEXT_BYTES_MAX && !user.contains(char::is_control));
+
     let protocol = html! {
         select #login-protocol name="protocol" {
             @for (name, title) in protocols {
@@ -308,6 +314,7 @@ fn form(context: &Context, protocols: &[(&str, &str)]) -> Markup {
     let user =
         html! { input #login-user name="user" value=[user] autocomplete="username" autocapitalize="none" required; };
     let password = html! { input #login-password name="password" type="password" autocomplete="current-password"; };
+
     let fields = html! {
         (html::field(language.of(words::PROTOCOL), protocol))
         (html::field(language.of(words::USER), user))

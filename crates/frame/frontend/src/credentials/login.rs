@@ -101,6 +101,7 @@ impl LoginLimit {
         let Failures { attempts, slowed } = &mut *self.lock();
         let network = network_of(address);
         let mark = sent.map(|sent| self.marks.hash_one(sent));
+
         // An address stays slowed until it has had no failure for a whole interval.
         let is_recent = |slowed: &Slowed| now < slowed.failed_at + INTERVAL;
         if let Some(known) = slowed.get_mut(&network).filter(|known| is_recent(known)) {
@@ -114,6 +115,7 @@ impl LoginLimit {
             }
             return true;
         }
+
         let is_slowed = attempts.as_mut().is_some_and(|attempts| attempts.take(address, now).is_err());
         if is_slowed {
             slowed.retain(|_, known| is_recent(known));

@@ -165,12 +165,14 @@ impl<K: Ord + Clone> Detector<K> {
     pub fn poll(&mut self, live: &BTreeSet<K>, mut probes_max: usize, now: Instant) -> Vec<Action<K>> {
         self.processes.retain(|key, process| process.connections > 0 || live.contains(key));
         let mass_loss = self.mass_loss(live);
+
         let mut actions = Vec::new();
         for (key, process) in &mut self.processes {
             process.examination.take_if(|_| !live.contains(key));
             let Some(examination) = process.examination.as_mut().filter(|examination| examination.due <= now) else {
                 continue;
             };
+
             let trigger = examination.trigger;
             let finding = match (examination.stage, mass_loss.filter(|_| trigger == Trigger::Disconnected)) {
                 (Stage::Probing(_) | Stage::Concluded(Finding::Inconclusive), _) => Finding::Inconclusive,
@@ -187,6 +189,7 @@ impl<K: Ord + Clone> Detector<K> {
                     continue;
                 }
             };
+
             let elapsed = examination.silence.saturating_add(now.duration_since(examination.began));
             let last = examination.last.take();
             let testimony = examination.testimony.take();

@@ -121,10 +121,12 @@ impl<K: Ord + Clone + Send + Sync + 'static> FailureDetector<K> {
                 }
                 continue;
             }
+
             if !monitor.may_probe() {
                 sleep(SUSPENDED_PAUSE).await;
                 continue;
             }
+
             let live = monitor.live();
             let actions = self.lock().poll(&live, PROBES_MAX - probes.len(), Instant::now());
             for action in actions {
@@ -143,6 +145,7 @@ impl<K: Ord + Clone + Send + Sync + 'static> FailureDetector<K> {
                     Action::Verdict(verdict) => verdicts.spawn(async move { monitor.conclude(verdict).await }),
                 };
             }
+
             sleep(POLL_PAUSE).await;
         }
     }

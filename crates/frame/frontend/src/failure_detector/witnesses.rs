@@ -117,12 +117,14 @@ impl Witnesses {
             while let Some(result) = probes.join_next().await {
                 round.extend(result.ok());
             }
+
             let had_none = spots.subjects().is_empty();
             spots.note(round);
             if had_none && let Some(example) = spots.subjects().first() {
                 warn!(?example, "cannot reach brokers or servers that other members reach");
             }
             self.member.set_unreached(self.topic.protocol, spots.subjects());
+
             if let Some((to, subject)) = spots.successor(count_blind_spots(&self.member)).filter(|_| leads)
                 && let Some(successor) = status.member(to)
             {
@@ -130,6 +132,7 @@ impl Witnesses {
                 self.member
                     .give_way(to, format!("cannot reach the broker or server {subject:?}, which {name} reaches"));
             }
+
             sleep_until(next_round).await;
         }
     }

@@ -158,6 +158,7 @@ impl LiveImport {
             }
             Task::Write(write) => write,
         };
+
         match &present {
             Some(ImportStatus { stage: Stage::Open, .. }) => {
                 return Err(super::IS_OVER.to_owned());
@@ -169,6 +170,7 @@ impl LiveImport {
             }
             _ => {}
         }
+
         let edits = write.edits().ok_or(UNREADABLE)?;
         let may_change = |edit: &Edit<'_>| match *edit {
             Edit::Row { table: IMPORTS, key, .. } | Edit::Remove { table: IMPORTS, key } => is_lease(protocol, key),
@@ -183,6 +185,7 @@ impl LiveImport {
         if !edits.iter().all(may_change) {
             return Err("the rows belong to another protocol: nothing was changed".to_owned());
         }
+
         self.advance(transaction, protocol, write.revision)?;
         put(transaction, protocol, present, write, &edits)
     }
@@ -235,6 +238,7 @@ fn put(
             _ => None,
         })
         .collect();
+
     let mut more = false;
     for edit in edits {
         match *edit {
@@ -265,6 +269,7 @@ fn put(
             }
         }
     }
+
     let stage = if write.is_equal && changes.count == 0 { Stage::Equal } else { Stage::Following };
     // Rows that are left to be removed are a reason to come back to this place.
     let position = match &present {
@@ -272,6 +277,7 @@ fn put(
         _ => write.position.to_vec(),
     };
     let next = ImportStatus { stage, revision: write.revision, position, id: write.id };
+
     let is_as_before =
         present.as_ref().is_some_and(|present| ImportStatus { id: present.id, ..next.clone() } == *present);
     let id = match present {
@@ -348,9 +354,11 @@ fn open(
         }
         Stage::Following | Stage::Equal => {}
     }
+
     if new_history {
         new_history::begin(imports, transaction, protocol, present.revision)?;
     }
+
     let first = [protocol.0, 0];
     let last = [protocol.0, 1];
     let bounds = (Bound::Included(&first[..]), Bound::Excluded(&last[..]));
@@ -366,6 +374,7 @@ fn open(
         transaction.grant(id, ttl_milliseconds, protocol.0);
     }
     transaction.delete_range(IMPORTS, bounds.0, bounds.1);
+
     let revision = imports.importable(protocol)?.compact(transaction)?;
     let opened = ImportStatus { stage: Stage::Open, revision, ..present };
     transaction.put(IMPORTS, &[protocol.0], &opened.encode(), LeaseId::NONE);

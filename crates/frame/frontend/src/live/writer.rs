@@ -120,12 +120,14 @@ impl ImportWriter {
         is_equal: bool,
     ) -> Result<WriteOutcome, String> {
         self.delete_earlier_data().await?;
+
         let mut outcome = WriteOutcome::default();
         loop {
             self.last.request += 1;
             let write =
                 WriteBatch { expected: self.present, id: self.last, revision, is_equal, position, edits: &batch.edits };
             let request = Request { protocol: self.protocol, task: Task::Write(write.clone()) }.encode();
+
             let more = match self.ask(&request).await? {
                 Reply::Written { id, changed, first, more } => {
                     self.present = id;

@@ -113,17 +113,20 @@ pub async fn watch(member: Handle, protocols: Vec<(ProtocolId, Arc<Scope>)>) {
     for (protocol, scope) in protocols.clone() {
         servers.spawn(member.answer_members(topic(protocol), move |_, _| ready(Some(scope.paths.encode().into()))));
     }
+
     loop {
         let is_in_doubt = protocols.iter().any(|(_, scope)| scope.paths.lock().is_in_doubt);
         sleep(if is_in_doubt { SAMPLE_INTERVAL_IN_DOUBT } else { SAMPLE_INTERVAL }).await;
         let ports: Vec<_> =
             protocols.iter().flat_map(|(_, scope)| scope.paths.used_ports(scope.connections.open() > 0)).collect();
         let sockets = spawn_blocking(move || sockets::read(&ports)).await.unwrap_or_default();
+
         let mut asked = Vec::new();
         for (protocol, scope) in &protocols {
             let ask = || member.ask_members(topic(*protocol), Vec::new().into(), ANSWER_TIMEOUT);
             asked.push((scope, scope.paths.note(&sockets).then(ask)));
         }
+
         for (scope, answers) in asked {
             let others = match answers {
                 Some(answers) => answers.all().await.values().filter_map(decode).collect(),

@@ -157,11 +157,13 @@ impl Resident {
         if bytes == self.bytes {
             return true;
         }
+
         let charged = |own: usize| own.saturating_sub(FREE_BYTES).next_multiple_of(UNIT_BYTES);
         let mut own = self.account.resident.lock().unwrap_or_else(PoisonError::into_inner);
         let wanted = *own - self.bytes + bytes;
         let before = charged(*own);
         let after = charged(wanted);
+
         if before != after {
             let budget: &Budget = &self.account.budget;
             let mut all = budget.resident.lock().unwrap_or_else(PoisonError::into_inner);
@@ -176,12 +178,14 @@ impl Resident {
             if after > before && !fits() {
                 return false;
             }
+
             match &mut *all {
                 Some(_) if total == 0 => *all = None,
                 Some(charge) => charge.resize(total),
                 None => *all = Some(budget.charge(total)),
             }
         }
+
         *own = wanted;
         self.bytes = bytes;
         true

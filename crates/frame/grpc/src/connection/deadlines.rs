@@ -80,6 +80,7 @@ impl<H: Handler> Task<H> {
         let Settings { section, receive_timeout, unread_timeout, .. } = self.server.settings;
         self.deadlines.ticks += 1;
         let Deadlines { ticks, period, has_request, partial_since, .. } = self.deadlines;
+
         // The first tick may come at once.
         let is_overdue = |since: u32| period * (ticks - since - 1) >= receive_timeout;
         if !self.http2.has_room() {
@@ -97,10 +98,12 @@ impl<H: Handler> Task<H> {
                 self.refuse(stream, self.server.settings.incomplete.clone());
             }
         }
+
         let is_unread = self.is_unread();
         if !self.deadlines.stall_detector.is_stalled(&self.account, is_unread, unread_timeout) {
             return Ok(());
         }
+
         let is_blocked = self.account.is_blocked();
         let unread = self.http2.waiting_with(SMALL_BYTES);
         if is_blocked || !unread.is_empty() {

@@ -79,9 +79,11 @@ impl<H: Handler> Task<H> {
     fn take_head(&mut self, stream: u32, head: &Arc<RequestHead>, is_complete: bool) {
         self.deadlines.has_request = true;
         self.socket.meter().count_requests(1);
+
         let fields = head.headers.iter().map(|(name, value)| FIELD_BYTES + name.as_str().len() + value.len());
         let head_bytes = head.path.len() + fields.sum::<usize>();
         self.http2.add_overhead(stream, STREAM_BYTES + head_bytes);
+
         let is_long_lived = self.handler.is_long_lived(&head.path);
         let fits = if is_long_lived { self.resident.try_stream(self.held_bytes()) } else { self.charge() };
         if fits {
@@ -93,6 +95,7 @@ impl<H: Handler> Task<H> {
         } else {
             return self.refuse(stream, self.account.refuse());
         }
+
         match (!is_complete).then(|| self.route(head, head_bytes)).flatten() {
             Some(route) if self.handler.is_available(&route.value) => {
                 self.unary_requests

@@ -29,11 +29,13 @@ impl Http2Connection {
         if block.bytes.len() + bytes.len() > 2 * self.settings.header_bytes as usize + frame::PAYLOAD_MAX {
             return Err(ConnectionError { reason: ErrorCode::EnhanceYourCalm, rule: "a head is too long" });
         }
+
         if flags & frame::END_HEADERS == 0 {
             block.bytes.extend_from_slice(bytes);
             self.block = Some(block);
             return Ok(None);
         }
+
         let PartialBlock { stream, is_complete, bytes: mut before } = block;
         let bytes = if before.is_empty() {
             bytes
@@ -41,20 +43,24 @@ impl Http2Connection {
             before.extend_from_slice(bytes);
             &before[..]
         };
+
         if stream <= self.newest || self.is_closing {
             let is_sound = self.decoder.trailers(bytes).map_err(|_| UNREADABLE)?;
             return if stream <= self.newest { self.trailers(stream, is_complete && is_sound) } else { Ok(None) };
         }
+
         if stream.is_multiple_of(2) {
             return Err(protocol_error("a client opens a stream of the server"));
         }
         self.closed.note_opened(self.newest, stream);
         self.newest = stream;
+
         let head = self.decoder.head(bytes).map_err(|_| UNREADABLE)?;
         if self.streams.len() >= self.settings.streams as usize {
             self.put_reset(stream, ErrorCode::RefusedStream);
             return Ok(None);
         }
+
         match head {
             Ok(head) if !is_complete || head.content_length.is_none_or(|length| length == 0) => {
                 let opened = Stream::new(self.settings.initial_window, is_complete);
@@ -97,12 +103,14 @@ impl Http2Connection {
     pub(super) fn data(&mut self, frame: Frame, content: Bytes) -> Result<Option<Http2Event>, ConnectionError> {
         let Frame { flags, stream, .. } = frame;
         self.check_opened(stream)?;
+
         let length = u32::try_from(content.len()).expect("the content of a frame is short");
         self.arrived += length;
         if self.arrived > self.settings.connection_window {
             return Err(TOO_MUCH);
         }
         self.release_connection_window();
+
         let data = if flags & frame::PADDED == 0 { content } else { content.slice_ref(unpadded(flags, &content)?) };
         let Some(open) = self.streams.get_mut(&stream) else {
             if stream <= self.newest && self.closed.closure(stream) != CloseReason::Reset {
@@ -113,6 +121,7 @@ impl Http2Connection {
         if open.is_asked {
             return Err(ENDED);
         }
+
         open.allowed = open.allowed.checked_sub(length).ok_or(TOO_MUCH)?;
         open.untaken += length;
         self.untaken += length as usize;
@@ -122,6 +131,7 @@ impl Http2Connection {
         if !open.fits_content_length(data.len()) {
             return Ok(self.fail(stream, ErrorCode::ProtocolError));
         }
+
         if data.len() < length as usize {
             // Nobody will take the padding.
             self.consume(stream, length as usize - data.len());

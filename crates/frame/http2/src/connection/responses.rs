@@ -23,10 +23,12 @@ impl Http2Connection {
                     }
                     part => part,
                 };
+
                 let allowed = self.window.min(self.stream_window + open.credit);
                 let (sent, left) = put_part(&mut self.output, stream, allowed, part);
                 self.window -= sent;
                 open.credit -= sent;
+
                 if let Some(left) = left {
                     open.backlog.push_back(left);
                     open.wait = Some(self.waiting.insert(stream, open.credit, self.stream_window));
@@ -38,6 +40,7 @@ impl Http2Connection {
                 }
             }
         }
+
         open.backlog.extend(parts);
     }
 

@@ -134,9 +134,11 @@ fn pack(call: &mut Call<'_, '_>) -> Returned {
     let mut format = Format::of(call)?;
     let mut record = Vec::new();
     let mut argument = 0;
+
     while let Some(field @ (kind, bytes)) = format.next(call)? {
         let zeros = format.padding(record.len(), field) + usize::from(kind == Kind::Padding);
         call.heap().append(&mut record, &ZEROS[..zeros])?;
+
         argument += usize::from(kind != Kind::Padding);
         match kind {
             Kind::Padding => {}
@@ -167,11 +169,13 @@ fn unpack(call: &mut Call<'_, '_>) -> Returned {
     let mut values = Vec::new();
     let first = unsigned(call.integer_or(2, 1)?).checked_sub(1);
     let mut offset = first.ok_or_else(|| call.bad_argument(2, "offset must be 1 or greater"))?;
+
     while let Some(field @ (kind, mut bytes)) = format.next(call)? {
         call.heap().charge_memory(2 * size_of::<Value>())?;
         offset += format.padding(offset, field);
         let is_short = |call: &Call<'_, '_>| call.bad_argument(1, "data string too short");
         let rest = record.get(offset..).ok_or_else(|| is_short(call))?;
+
         if field == (Kind::Characters, 0) {
             let length = call.heap().number(values.pop().unwrap_or(Value::Nil))?;
             let length = length.ok_or_else(|| Error::message("format 'c0' needs a previous size"))?;
@@ -181,6 +185,7 @@ fn unpack(call: &mut Call<'_, '_>) -> Returned {
             call.heap().charge_steps(end.unwrap_or(rest.len()) / 8)?;
             bytes = end.ok_or_else(|| Error::message("unfinished string in data"))?;
         }
+
         let part = rest.get(..bytes).ok_or_else(|| is_short(call))?;
         offset += bytes + usize::from(kind == Kind::Terminated);
         match kind {
@@ -189,6 +194,7 @@ fn unpack(call: &mut Call<'_, '_>) -> Returned {
             _ => values.push(Value::Number(from_bytes(part, kind, format.is_big_endian))),
         }
     }
+
     values.push(Value::count(offset + 1));
     Ok(values)
 }

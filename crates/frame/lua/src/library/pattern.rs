@@ -105,6 +105,7 @@ impl Matcher<'_> {
                     (class, rest) => (self.is_at(position, class).map(|is_at| is_at.then_some(position + 1)), rest),
                 },
             };
+
             let Some(end) = end? else { return Ok(None) };
             position = end;
             pattern = rest;

@@ -26,12 +26,14 @@ pub(super) fn run(draft: &mut Draft, threshold_percent: u8) -> Option<UnevenByte
     if sum == 0 || count * 2 < draft.shards.len() as u128 {
         return None;
     }
+
     // A shard of unknown size counts as an average one.
     let mut held = vec![0; draft.nodes.len()];
     for shard in &draft.shards {
         let bytes = shard.bytes.map_or(sum / count, u128::from).cast_signed();
         draft.members(shard).iter().filter(|&&node| node != NONE).for_each(|&node| held[node as usize] += bytes);
     }
+
     let groups = Groups::new(draft);
     let mut swaps = Swaps {
         groups: &groups,
@@ -43,6 +45,7 @@ pub(super) fn run(draft: &mut Draft, threshold_percent: u8) -> Option<UnevenByte
         held_at_first: held.clone(),
         held,
     };
+
     let mut off = Vec::new();
     for mut nodes in groups.regions.iter().cloned() {
         nodes.retain(|&node| draft.node(node).accepts);
@@ -51,9 +54,11 @@ pub(super) fn run(draft: &mut Draft, threshold_percent: u8) -> Option<UnevenByte
         for &node in &nodes {
             swaps.shares[node as usize] = bytes.saturating_mul(draft.node(node).weight.into()) / weight;
         }
+
         while swaps.pass(draft, &mut nodes) {}
         off.extend(nodes.into_iter().filter(|&node| swaps.is_off(node, 1)));
     }
+
     let node = off.into_iter().max_by_key(|&node| (swaps.deviation(node).abs(), node))?;
     let [bytes, share_bytes] =
         [&swaps.held, &swaps.shares].map(|all| all[node as usize].try_into().unwrap_or(u64::MAX));
@@ -93,6 +98,7 @@ impl Swaps<'_> {
     fn pass(&mut self, draft: &mut Draft, nodes: &mut [u32]) -> bool {
         let mut off: Vec<u32> = nodes.iter().copied().filter(|&node| self.is_off(node, 1)).collect();
         off.sort_by_key(|&node| (Reverse(self.deviation(node).abs()), node));
+
         if !off.is_empty() && self.slots.is_empty() {
             self.slots.resize(draft.nodes.len(), Vec::new());
             for slot in 0..narrow(draft.node_of.len()) {
@@ -101,6 +107,7 @@ impl Swaps<'_> {
                 }
             }
         }
+
         let mut has_swapped = false;
         for node in off {
             let sign = self.deviation(node).signum();
@@ -134,6 +141,7 @@ impl Swaps<'_> {
             {
                 continue;
             }
+
             for (slot, from, to) in [(large, heavy, light), (small, light, heavy)] {
                 draft.move_slot(slot, to);
                 self.means.note_move(self.groups, draft.shard(slot).set, (from, to));
@@ -144,6 +152,7 @@ impl Swaps<'_> {
             self.held[light as usize] += difference;
             has_swapped = true;
         }
+
         for node in [heavy, light] {
             self.slots[node as usize].retain(|&slot| draft.node_of[slot as usize] == node);
         }
@@ -195,9 +204,11 @@ impl Swaps<'_> {
             let set = |slot: u32| if sets == Sets::Same { draft.shard(slot).set } else { 0 };
             legal.map(|slot| (set(slot), draft.shard(slot).bytes.map_or(0, i128::from), slot)).collect::<Vec<_>>()
         });
+
         let mut large = large;
         let mut small = small.into_iter().collect::<BTreeSet<_>>();
         large.sort_unstable_by_key(|&(set, bytes, slot)| (set, Reverse(bytes), slot));
+
         let most = self.most_difference(heavy, light);
         let percent = self.threshold_percent;
         let mut pairs = Vec::new();

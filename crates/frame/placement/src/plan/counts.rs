@@ -29,6 +29,7 @@ pub(super) fn run(draft: &mut Draft) {
     if !draft.balances_replicas && draft.moves_made == 0 {
         return;
     }
+
     let groups = Groups::new(draft);
     let by_zone = groups.by_zone(draft);
     let mut counts = Counts {
@@ -40,6 +41,7 @@ pub(super) fn run(draft: &mut Draft) {
         groups: &groups,
         draft,
     };
+
     counts.even_unlike_zones();
     for _ in 0..MOST_ROUNDS {
         match counts.round(&groups, false) {
@@ -171,6 +173,7 @@ impl<'a> Counts<'a> {
             if !self.draft.sets[set].is_changed {
                 continue;
             }
+
             let slots = self.draft.sets[set].slots.clone();
             for &node in
                 self.draft.node_of[slots.start as usize..slots.end as usize].iter().filter(|&&node| node != NONE)
@@ -180,6 +183,7 @@ impl<'a> Counts<'a> {
                     holders.push(node);
                 }
             }
+
             let uneven = self.uneven_classes(&holders);
             if !uneven.is_empty() {
                 self.movable.fill(self.draft, slots);
@@ -189,6 +193,7 @@ impl<'a> Counts<'a> {
                 while self.level(nodes, true) {}
                 holders.extend(nodes);
             }
+
             holders.drain(..).for_each(|node| self.in_set[node as usize] = 0);
             self.draft.sets[set].is_changed = false;
         }
@@ -278,6 +283,7 @@ impl<'a> Counts<'a> {
         let lowest = targets.first().map_or(u64::MAX, |key| key.0);
         let keys = nodes.iter().map(|&node| self.source_key(node, is_set));
         let mut sources: BTreeSet<Key> = keys.filter(|key| key.0 > lowest).collect();
+
         let mut closed_zones = BTreeSet::new();
         let mut has_moved = false;
         let mut has_given_up = false;
@@ -285,11 +291,13 @@ impl<'a> Counts<'a> {
             if targets.first().is_none_or(|key| key.0 >= relief) {
                 break;
             }
+
             let better = targets.iter().take_while(|key| key.0 < relief).map(|key| key.3);
             let Some((choice, to)) = self.first_move(from, better, &mut closed_zones) else {
                 has_given_up = true;
                 continue;
             };
+
             for node in [from, to] {
                 sources.remove(&self.source_key(node, is_set));
                 targets.remove(&self.target_key(node, is_set));
@@ -327,9 +335,11 @@ impl<'a> Counts<'a> {
             if closed_zones.contains(&(from, target.zone)) || !target.is_target && !self.movable.has_copies(from) {
                 continue;
             }
+
             if let Some(choice) = self.movable.choose(self.draft, from, to) {
                 return Some((choice, to));
             }
+
             if self.movable.reaches_zone(self.draft, from, target.zone) {
                 refusals += 1;
             } else {
@@ -365,11 +375,13 @@ impl<'a> Counts<'a> {
         sources.sort_by_key(|&node| Reverse(self.source_key(node, false)));
         let mut unreached: Vec<u32> = nodes.iter().copied().filter(|&node| self.is_open(node)).collect();
         unreached.sort_by_key(|&node| self.target_key(node, false));
+
         let mut previous = BTreeMap::new();
         for source in sources {
             if previous.contains_key(&source) {
                 continue;
             }
+
             let relief = self.source_key(source, false).0;
             unreached.retain(|&node| node != source);
             let mut queue = VecDeque::from([source]);
@@ -377,6 +389,7 @@ impl<'a> Counts<'a> {
                 if self.target_key(*unreached.first()?, false).0 >= relief || self.movable.work > budget {
                     return None;
                 }
+
                 let mut closed_zones = BTreeSet::new();
                 let mut index = 0;
                 self.movable.work += unreached.len();
@@ -385,6 +398,7 @@ impl<'a> Counts<'a> {
                         index += 1;
                         continue;
                     }
+
                     previous.insert(unreached.remove(index), from);
                     if self.target_key(to, false).0 < relief {
                         let mut chain: Vec<u32> =

@@ -23,15 +23,18 @@ pub(super) fn run(draft: &mut Draft) {
     if draft.moves_made == 0 || !may_have_needless_copies(draft) {
         return;
     }
+
     for set in 0..draft.sets.len() {
         while skip_relays(draft, set) {}
     }
+
     let groups = Groups::new(draft);
     let mut work = 0;
     for nodes in &groups.regions {
         let mut search =
             Search { groups: &groups, nodes, index_of: vec![NONE; draft.nodes.len()], failed: BTreeSet::new() };
         nodes.iter().enumerate().for_each(|(index, &node)| search.index_of[node as usize] = narrow(index));
+
         let slots: usize = nodes.iter().map(|&node| draft.node(node).total as usize).sum();
         let work_of_graph = (slots + draft.sets.len() + nodes.len()) * nodes.len() + draft.node_of.len();
         while work + work_of_graph <= MOST_WORK {
@@ -55,6 +58,7 @@ fn skip_relays(draft: &mut Draft, set: usize) -> bool {
     for &slot in copies.iter().filter(|&&slot| draft.is_movable(slot)) {
         gained.entry(draft.node_of[slot as usize]).or_default().push(slot);
     }
+
     let mut has_saved = false;
     for lost in copies {
         let home = draft.home_of[lost as usize];
@@ -63,6 +67,7 @@ fn skip_relays(draft: &mut Draft, set: usize) -> bool {
         if home == target || !draft.is_movable(lost) || !draft.may_balance(lost, home) {
             continue;
         }
+
         draft.move_slot(lost, home);
         let fits = |&index: &usize| {
             let slot = slots[index];
@@ -130,6 +135,7 @@ impl Search<'_> {
         let size = self.nodes.len();
         let spread = self.spread(draft, set);
         let slots: Vec<u32> = draft.sets[set as usize].slots.clone().filter(|&slot| draft.is_movable(slot)).collect();
+
         let mut relays = vec![NONE; size];
         for &slot in slots.iter().filter(|&&slot| draft.is_copy(slot)) {
             let home = draft.home_of[slot as usize];
@@ -138,6 +144,7 @@ impl Search<'_> {
                 *relay = slot;
             }
         }
+
         for slot in slots {
             let row = self.index_of[draft.node_of[slot as usize] as usize] as usize;
             if row >= size || !spread.may_give(row) {
@@ -147,6 +154,7 @@ impl Search<'_> {
                 if !spread.may_take(column, row) {
                     continue;
                 }
+
                 let edge = &mut edges[row * size + column];
                 let mut offer = |place: u32, relay: Option<Move>| {
                     let cost = i32::from(draft.cost(slot, place)) - i32::from(relay.is_some());
@@ -207,10 +215,12 @@ impl Search<'_> {
         // Each move with its source.
         let moves: Vec<(Move, u32)> =
             paths.flat_map(|path| &path.moves).map(|&step| (step, draft.node_of[step.slot as usize])).collect();
+
         let unevenness = |draft: &Draft| -> Vec<u32> {
             moves.iter().map(|(step, _)| self.spread(draft, draft.shard(step.slot).set).unevenness()).collect()
         };
         let before = unevenness(draft);
+
         let mut made = 0;
         let mut cost = 0;
         while let Some(&(Move { slot, to }, from)) = moves.get(made)
@@ -221,6 +231,7 @@ impl Search<'_> {
             draft.move_slot(slot, to);
             made += 1;
         }
+
         if made < moves.len() || cost >= 0 || unevenness(draft).iter().zip(&before).any(|(now, before)| now > before) {
             moves[..made].iter().rev().for_each(|&(step, from)| draft.move_slot(step.slot, from));
             // Each failure rules out a move, so the search goes on to another cycle.
@@ -275,6 +286,7 @@ fn negative_cycle(edges: &[Option<Path>], size: usize, work: &mut usize) -> Opti
                 }
             }
         }
+
         // A walk back that is longer than the graph has entered a cycle, and each such cycle is negative.
         let walk = |start: usize| std::iter::successors(Some(start), |&node| previous[node]);
         if let Some(start) = walk(last?).nth(size) {

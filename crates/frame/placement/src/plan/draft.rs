@@ -264,6 +264,7 @@ impl Draft {
         let set = &mut self.sets[shard.set as usize];
         let bytes = i128::from(shard.bytes.unwrap_or(0));
         let from = std::mem::replace(&mut self.node_of[slot as usize], to);
+
         if from != NONE {
             let node = &mut self.nodes[from as usize];
             node.total -= 1;
@@ -275,6 +276,7 @@ impl Draft {
                 *count -= 1;
             }
         }
+
         let node = &mut self.nodes[to as usize];
         node.total += 1;
         node.bytes += bytes;
@@ -285,6 +287,7 @@ impl Draft {
         if let Some(count) = set.counts.get_mut(to as usize) {
             *count += 1;
         }
+
         set.is_changed = true;
         self.moves_made += 1;
     }

@@ -128,6 +128,7 @@ impl Emptiest {
             draft.lacked_room.set(true);
             return;
         }
+
         let first = vertex * width - self.leaves;
         let mut open_zone = open_zone;
         if open_zone == NONE {
@@ -139,12 +140,14 @@ impl Emptiest {
                 open_zone = zone;
             }
         }
+
         if width == 1 {
             if draft.is_legal(slot, narrow(first)) {
                 *best = (key, narrow(first));
             }
             return;
         }
+
         let better = 2 * vertex + usize::from(self.tree[2 * vertex + 1].key < self.tree[2 * vertex].key);
         self.descend(draft, slot, (better, width / 2), open_zone, best);
         self.descend(draft, slot, (better ^ 1, width / 2), open_zone, best);

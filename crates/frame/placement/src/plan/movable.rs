@@ -144,6 +144,7 @@ impl<'a> Movable<'a> {
         let target = draft.node(to);
         let length = ring.slots.len();
         let start = ring.cursor.unwrap_or_else(|| (hash::mix(source.hash, target.hash) >> 40) as usize);
+
         let mut best = None::<Choice>;
         let mut end = length;
         let mut seen = 0;
@@ -156,6 +157,7 @@ impl<'a> Movable<'a> {
             if !draft.may_balance(slot, to) {
                 continue;
             }
+
             let load = |node: u32, unit: u64| u64::from(draft.count(shard.set, node)).saturating_mul(unit) >> 1;
             let (difference, upset_classes) = match last_set {
                 Some((set, known)) if set == shard.set => known,
@@ -174,11 +176,13 @@ impl<'a> Movable<'a> {
                 byte_gap: byte_gap(source, target, shard.bytes.map_or(0, i128::from)),
                 is_primary: shard.primary == from,
             };
+
             end = end.min(seen.saturating_add(if rank.is_good() { AFTER_GOOD } else { after_legal }));
             if best.is_none_or(|best| rank < best.rank) {
                 best = Some(Choice { rank, is_copy, index });
             }
         }
+
         ring.cursor = Some((start + seen) % length.max(1));
         self.work += seen;
         best

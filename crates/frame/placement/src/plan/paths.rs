@@ -40,6 +40,7 @@ pub(super) fn of_set(
             }
         }
     }
+
     let shard = |step: &Move| draft.shard_of[step.slot as usize];
     for middle in 0..size {
         for row in (0..size).filter(|&row| row != middle) {

@@ -21,6 +21,7 @@ pub(super) fn run(draft: &Draft, may_hand_over: bool) -> Vec<u32> {
     };
     flow.primaries.iter().filter(|&&node| node != NONE).for_each(|&node| flow.counts[node as usize] += 1);
     flow.is_open = flow.primaries.iter().map(|&node| node == NONE).collect();
+
     // The shards that need a new primary anyway come first, because any choice costs them the same.
     let mut has_open = false;
     for (index, shard) in draft.shards.iter().enumerate() {
@@ -29,6 +30,7 @@ pub(super) fn run(draft: &Draft, may_hand_over: bool) -> Vec<u32> {
     if has_open {
         flow.even_out(true);
     }
+
     if may_hand_over {
         for (index, shard) in draft.shards.iter().enumerate() {
             if !flow.is_open[index] && may_change(draft, shard, flow.primaries[index]) {
@@ -111,6 +113,7 @@ impl Flow<'_> {
             if part.len() < 2 || total == 0 {
                 continue;
             }
+
             // Shares are rounded up at the level `high`, and down at `low`.
             let high = draft.level(&part, total);
             let low = high - 1;
@@ -120,6 +123,7 @@ impl Flow<'_> {
             if fuller.is_empty() && part.iter().any(|&node| self.is_below(node, low)) {
                 fuller = reached;
             }
+
             if may_split && !fuller.is_empty() && fuller.len() < part.len() {
                 fuller.sort_unstable();
                 parts.push(part.into_iter().filter(|node| fuller.binary_search(node).is_err()).collect());
@@ -182,6 +186,7 @@ impl Flow<'_> {
             self.cursors[node as usize] = 0;
         }
         sources.iter().for_each(|&node| depths[node as usize] = 0);
+
         let mut reached = sources.to_vec();
         let mut next = 0;
         let mut last_depth = UNREACHED;
@@ -202,6 +207,7 @@ impl Flow<'_> {
                 }
             }
         }
+
         // Only targets are of use at the last depth.
         for &node in &reached {
             if depths[node as usize] == last_depth && !self.is_below(node, to_level) {
@@ -223,6 +229,7 @@ impl Flow<'_> {
                 node = previous;
                 continue;
             };
+
             let depth = self.depths[node as usize] + 1;
             let deeper = self.successors(shard, node).filter(|&to| self.depths[to as usize] == depth);
             match deeper.min_by_key(|&to| self.draft.node(to).burden(self.counts[to as usize])) {
@@ -233,6 +240,7 @@ impl Flow<'_> {
                 None => self.cursors[node as usize] += 1,
             }
         }
+
         self.counts[source as usize] -= 1;
         self.counts[node as usize] += 1;
         for (shard, from) in chain.into_iter().rev() {

@@ -18,6 +18,7 @@ pub(super) fn draft(planner: &Planner, now_milliseconds: u64) -> Draft {
     for (index, node) in nodes.iter().enumerate() {
         index_of[node.id.0 as usize] = narrow(index);
     }
+
     let draft = Draft {
         replicas_per_node: rules.replicas_per_node,
         corrects_violations: rules.corrects_violations,
@@ -29,6 +30,7 @@ pub(super) fn draft(planner: &Planner, now_milliseconds: u64) -> Draft {
         nodes,
         ..Draft::default()
     };
+
     let limits = planner.zone_limits(now_milliseconds);
     let zone_limits = (0..=u8::MAX).map(|wanted| u8::try_from(limits.of(wanted)).unwrap_or(wanted)).collect();
     let mut reader = Reader { planner, draft, index_of, zone_limits, given_up: Vec::new(), kept: Vec::new() };
@@ -44,6 +46,7 @@ fn read_nodes(planner: &Planner, now_milliseconds: u64) -> Vec<DraftNode> {
     let mut sorted: Vec<_> = planner.nodes().collect();
     sorted.sort_by_key(|(_, node)| &node.zone);
     let lightest = sorted.iter().map(|(_, node)| node.weight).filter(|&weight| weight > 0).min().unwrap_or(1);
+
     let mut nodes = Vec::with_capacity(sorted.len());
     for (zone, members) in sorted.chunk_by(|first, second| first.1.zone == second.1.zone).enumerate() {
         nodes.extend(members.iter().map(|&(id, node)| {
@@ -119,6 +122,7 @@ impl Reader<'_> {
         let first_slot = self.draft.node_of.len();
         let entry = &planner.shards[position as usize];
         let shard = &entry.shard;
+
         let mut outgoing = self.choose_replicas(shard);
         let seeks_fresh_start = !shard.is_frozen && shard.wanted > 0 && planner.seeks_fresh_start(shard);
         if seeks_fresh_start && self.kept.len() == usize::from(shard.wanted) {
@@ -127,6 +131,7 @@ impl Reader<'_> {
             let node = self.kept.remove(index).node;
             outgoing.push((self.index(node), Cause::Surplus));
         }
+
         let slots = if shard.wanted == 0 { self.kept.len() } else { shard.wanted.into() };
         for index in 0..slots {
             let node = self.kept.get(index).map_or(NONE, |replica| self.index(replica.node));
@@ -139,6 +144,7 @@ impl Reader<'_> {
             self.draft.home_of.push(node);
             self.draft.shard_of.push(narrow(self.draft.shards.len()));
         }
+
         let primary = planner.running_primary(shard).map_or(NONE, |replica| self.index(replica.node));
         let has_absent = self.kept.iter().any(|replica| replica.is_failed || !self.node(replica).is_running);
         let mut read = DraftShard {
@@ -156,6 +162,7 @@ impl Reader<'_> {
             is_swapped_for_bytes: false,
             extra: None,
         };
+
         if !outgoing.is_empty() || !shard.pin.is_empty() || !shard.avoided.is_empty() {
             for &(node, _) in &outgoing {
                 self.draft.nodes[node as usize].excess_bytes -= shard.bytes.map_or(0, i128::from);
@@ -220,6 +227,7 @@ impl Reader<'_> {
             && !shard.avoided.is_empty()
             && is_running
             && !self.kept.iter().any(|other| other.node != replica.node && can_follow(other));
+
         (
             // The primary stays if it may hand over to no other replica. It can then move to another node.
             !is_irreplaceable,

@@ -11,12 +11,14 @@ use crate::{hash, narrow};
 pub(super) fn run(draft: &mut Draft) -> bool {
     let moves = draft.moves_made;
     draft.has_unplaced = false;
+
     // A pin within a zone that has too many would cause a second move.
     draft.is_strict = draft.corrects_violations;
     for shard in 0..draft.shards.len() {
         follow_pin(draft, shard);
     }
     draft.is_strict = false;
+
     let mut repair = Repair { search: Emptiest::new(draft), draft, set: None };
     if repair.draft.is_room_limited {
         // Each shard gets its first replica, and then its missing ones, before another shard uses the room.
@@ -27,6 +29,7 @@ pub(super) fn run(draft: &mut Draft) -> bool {
         repair.fill(shard, usize::MAX);
         repair.evict(shard);
     });
+
     if repair.draft.corrects_violations && repair.draft.is_room_limited {
         repair.relieve_full_nodes();
     }
@@ -107,6 +110,7 @@ impl Repair<'_> {
             self.search.turn_to(self.draft, set);
             self.set = set;
         }
+
         let from = self.draft.node_of[slot as usize];
         let mut find = |is_strict| {
             self.draft.is_strict = is_strict;
@@ -117,6 +121,7 @@ impl Repair<'_> {
         // A zone below its limit comes first. The replica's own zone is the last resort.
         let may_stay = !matches!(cause, Cause::Violation(_, Decider::Awareness));
         let Some(to) = find(true).or_else(|| if may_stay { find(false) } else { None }) else { return false };
+
         relocate(self.draft, slot, to, cause);
         if set.is_some() {
             self.search.note_arrival(self.draft, to);
@@ -173,6 +178,7 @@ impl Repair<'_> {
         if !(0..narrow(draft.nodes.len())).any(is_full) {
             return;
         }
+
         let is_candidate = |&slot: &u32| {
             !draft.is_copy(slot)
                 && is_full(draft.home_of[slot as usize])
@@ -186,6 +192,7 @@ impl Repair<'_> {
             let bytes = shard.bytes.filter(|_| draft.node(home).excess_bytes > 0);
             (shard.pin().contains(&home), Reverse(bytes), hash::mix(0, slot.into()))
         });
+
         for slot in slots {
             let home = self.draft.home_of[slot as usize];
             let Some(decider) = overflow(self.draft, home) else { continue };

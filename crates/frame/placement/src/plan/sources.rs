@@ -73,6 +73,7 @@ impl Sources {
                 if !may_return || !used_sets.insert(set) {
                     continue;
                 }
+
                 let target = draft.node_of[kept as usize];
                 let count = draft.count(set, node);
                 for given in draft.sets[set as usize].slots.clone() {
@@ -86,6 +87,7 @@ impl Sources {
                     if !may_replace(draft, given, kept, target) {
                         continue;
                     }
+
                     reached.insert(giver, Exchange { kept, given });
                     if draft.node(giver).total > draft.node(start).total + 1 {
                         let keeper = |exchange: &Exchange| reached.get(&draft.home_of[exchange.kept as usize]).copied();

@@ -27,6 +27,7 @@ pub(super) fn shard_plan(draft: &Draft, shard: &DraftShard, primary: u32) -> Opt
     {
         return None;
     }
+
     let mut plan = Box::new(ShardPlan {
         primary: (primary != NONE && primary != shard.primary).then(|| draft.node(primary).id),
         unplaced: u8::try_from(unplaced).unwrap_or(u8::MAX),
@@ -35,6 +36,7 @@ pub(super) fn shard_plan(draft: &Draft, shard: &DraftShard, primary: u32) -> Opt
         awaits_repair: shard.is_frozen && (unplaced > 0 || !shard.pin().is_empty() || breaks_a_rule(draft, shard)),
         ..ShardPlan::default()
     });
+
     let (mut moves, drops) = pair(draft, shard);
     name_crowding(draft, shard, &mut moves);
     order(draft, shard, &mut moves);
@@ -42,6 +44,7 @@ pub(super) fn shard_plan(draft: &Draft, shard: &DraftShard, primary: u32) -> Opt
     let planned = |pair: Pair| PlannedMove { from: pair.from.map(id), to: id(pair.to), cause: pair.cause };
     plan.moves = moves.into_iter().map(planned).collect();
     plan.drops = drops.into_iter().map(|(node, cause)| (id(node), cause)).collect();
+
     if shard.primary == NONE {
         // The first copy is the empty primary.
         let first = plan.moves.iter().position(|planned| Some(planned.to) == plan.primary);
@@ -66,6 +69,7 @@ fn pair(draft: &Draft, shard: &DraftShard) -> (Vec<Pair>, Vec<(u32, Cause)>) {
     let homes = copies.map(|slot| draft.home_of[slot as usize]).filter(|&home| home != NONE);
     let mut sources: Vec<(u32, Cause)> =
         shard.outgoing().iter().copied().chain(homes.map(|home| (home, balance))).collect();
+
     let mut moves = Vec::with_capacity(targets.len());
     // A running replica always gets a successor. A lost one gets it if the shard has enough new replicas.
     for (is_lost, needs_zone) in [(false, true), (false, false), (true, true), (true, false)] {
@@ -88,6 +92,7 @@ fn pair(draft: &Draft, shard: &DraftShard) -> (Vec<Pair>, Vec<(u32, Cause)>) {
             false
         });
     }
+
     moves.extend(targets.into_iter().map(|to| Pair { from: None, to, cause: Cause::MissingReplica }));
     (moves, sources)
 }

@@ -54,11 +54,13 @@ pub fn changed(state: &State, scope: &Scope) -> (Vec<Changed>, bool) {
         rows.seek(&end_of(&prefix));
         found.prefixes.push(prefix);
     }
+
     let complete = |(name, found): (String, Changed)| {
         let services = services_of(state, scope, &name);
         let version = services.iter().map(|service| read::version(state, service)).fold(found.version, Version::and);
         Changed { name, version, services, ..found }
     };
+
     let lost = [start.as_slice(), &[LOST]].concat();
     let is_complete = state.get(RECENT, &lost).is_none() && state.get(RECENT, LOADED).is_none();
     (by_name.into_iter().map(complete).collect(), is_complete)

@@ -34,12 +34,14 @@ pub fn explain(state: &State, scope: &Scope, subject: &str) -> Result<Explanatio
         return Err(UnknownSubject::Invalid);
     }
     let name = application_name(name);
+
     let in_scope = format!("instance/{}/{}/", scope.namespace, scope.group);
     let own = format!("{name}/{}", id.unwrap_or_default());
     let decisions = DECISIONS.newest(state, EXPLAINED_RECORDS, |decision| {
         let is_own = if id.is_some() { is_subject(decision, &own) } else { decision.subject.starts_with(&own) };
         (is_own && decision.evidence.starts_with(&in_scope)) || is_about_address(decision, &in_scope, &name, id)
     });
+
     let (title, present) = match id {
         Some(id) => (format!("instance {id} of application {name}"), describe_instance(state, scope, &name, id)),
         None => (format!("application {name}"), describe_application(state, scope, &name)),
@@ -47,6 +49,7 @@ pub fn explain(state: &State, scope: &Scope, subject: &str) -> Result<Explanatio
     if present.is_none() && decisions.is_empty() {
         return Err(UnknownSubject::NotFound(title));
     }
+
     let (condition, details) = present.unwrap_or_else(|| ("is gone".to_owned(), Vec::new()));
     let mut summary = format!("{title} {condition}.");
     summary[..1].make_ascii_uppercase();

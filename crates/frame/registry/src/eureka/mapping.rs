@@ -94,6 +94,7 @@ pub(crate) fn foreign_entry(
         (true, true) => Status::Up,
     };
     let status_override = values.is_some_and(Override::disables).then_some(Status::OutOfService.into());
+
     let is_secure = instance.metadata.get(SECURE).is_some_and(|value| value.eq_ignore_ascii_case("true"));
     let number = i32::try_from(instance.address.port).unwrap_or(0);
     let port = |enabled: bool, default: i32| Port { number: if enabled { number } else { default }, enabled };
@@ -102,6 +103,7 @@ pub(crate) fn foreign_entry(
     if instance.address.cluster != DEFAULT_CLUSTER {
         instance.metadata.entry(ZONE.to_owned()).or_insert_with(|| instance.address.cluster.clone());
     }
+
     let scheme = if is_secure { "https" } else { "http" };
     let ip = &instance.address.ip;
     let (open, close) = if ip.contains(':') && !ip.starts_with('[') { ("[", "]") } else { ("", "") };
@@ -121,6 +123,7 @@ pub(crate) fn foreign_entry(
         country_id: 1,
         ..Registration::default()
     };
+
     let standing = Standing {
         status: status.into(),
         status_override,
@@ -130,5 +133,6 @@ pub(crate) fn foreign_entry(
         up_milliseconds: if status == Status::Up { registered_milliseconds } else { 0 },
         ..Standing::default()
     };
+
     Entry { registration, standing, is_foreign: true }
 }

@@ -178,6 +178,7 @@ pub fn each_entry<'a>(state: &'a State, application: &Application) -> impl Itera
         Own(Vec<u8>, &'a Row),
         Foreign(Box<Entry>),
     }
+
     let mut all = Vec::new();
     let mut others = Vec::new();
     for service in &application.services {
@@ -192,11 +193,13 @@ pub fn each_entry<'a>(state: &'a State, application: &Application) -> impl Itera
         }
         others.extend(read::merge(published).into_iter().map(|listed| (service, listed)));
     }
+
     if !all.is_empty() {
         others.retain(|(_, listed)| !has_twin(state, &application.services, &listed.instance.address));
     }
     let others = others.into_iter().map(|(service, listed)| Box::new(foreign(state, service, listed)));
     all.extend(others.map(|entry| (entry.registration.id.clone(), Source::Foreign(entry))));
+
     // The sort is stable, so Eureka's own instance wins over a foreign one with its ID.
     all.sort_by(|left, right| left.0.cmp(&right.0));
     all.dedup_by(|next, kept| next.0 == kept.0);

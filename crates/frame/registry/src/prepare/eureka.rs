@@ -351,16 +351,19 @@ impl Decider<'_, '_> {
         if (change.ends_override || status == Status::Up) && self.take_kept_override(&by_id).is_some() {
             return Ok(());
         }
+
         let Some(mut stored) = self.stored_by_id(&by_id) else { return self.set_foreign_status(change) };
         self.renew(&stored);
         let shown = own_row(self.state(), &by_id).map(|(key, row)| own(self.state(), key, row).standing.status());
         if !change.ends_override && shown == Some(status) {
             return Ok(());
         }
+
         if change.ends_override || status == Status::Up {
             self.end_disabling(&service_of(&stored.key), &stored.registration.address(), &change.client)?;
         }
         self.override_other_spellings(&stored, change)?;
+
         let action = if change.ends_override {
             if stored.standing.status_override.take().is_none() {
                 return Ok(());
@@ -375,6 +378,7 @@ impl Decider<'_, '_> {
             self.change_standing(&mut stored.standing, status, Change::Modified);
             format!("got the override {status}")
         };
+
         let dirty = &mut stored.standing.dirty_milliseconds;
         *dirty = change.dirty_milliseconds.map_or(*dirty, |sent| sent.max(*dirty));
         self.record_own(&stored, Reason { is_routine: false, ..Reason::asked(&action, &change.client) });

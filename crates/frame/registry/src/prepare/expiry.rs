@@ -37,15 +37,18 @@ impl Decider<'_, '_> {
         if let Some(clients) = Clients::ALL.into_iter().find(|clients| self.lease_of_hold(*clients) == Some(lease)) {
             return self.review_hold(clients);
         }
+
         let presence = Clients::ALL.into_iter().find_map(|clients| Presence::of(self.state(), clients, lease));
         if presence.is_some_and(|presence| self.goes_on(lease, presence, ttl_milliseconds)) {
             return;
         }
         self.ends_held = presence.is_some_and(|presence| presence.was_held);
+
         let first = self.first_row(lease).filter(|(table, _)| *table == INSTANCES);
         if let Some((_, key)) = first.as_ref().filter(|(_, key)| is_slot(split_instance_key(key).1)) {
             return self.evict(key, presence.is_some());
         }
+
         let by_beats = first.and_then(|(_, key)| {
             let Publication { instance, timeouts, .. } = tables::get(self.state(), INSTANCES, &key)?;
             Some((key, instance.healthy, timeouts?))
@@ -93,12 +96,14 @@ impl Decider<'_, '_> {
                 let reason = Reason { action: "was removed", cause: &cause, evidence: "", is_routine: true };
                 self.record(&service_subject(&service_of(&key)), reason);
             }
+
             let is_spent = self.transaction.is_spent() || self.records() >= super::RECORDS_PER_DECISION;
             if is_spent && self.state().lease_row_count(lease) > 0 {
                 self.transaction.grant(lease, 0, PROTOCOL.0);
                 return;
             }
         }
+
         self.transaction.revoke(lease);
     }
 }

@@ -162,6 +162,7 @@ impl Decider<'_, '_> {
     /// One step of the end of a hold. Held leases end at once, and late ones keep their time.
     fn let_go(&mut self, clients: Clients, is_ordered: bool) {
         let Some(of_hold) = self.lease_of_hold(clients) else { return };
+
         for _ in 0..RECORDS_PER_DECISION {
             let first = |stage| {
                 let mut rows = self.state().prefix(IDS, &clients.prefix(stage));
@@ -172,6 +173,7 @@ impl Decider<'_, '_> {
                 self.transaction.revoke(of_hold);
                 return;
             };
+
             // These clients count as dead, so their overrides get no longer time.
             let leaving = Presence { stage: Stage::Leaving.into(), was_held: false, ..presence };
             self.transaction.delete(IDS, &key);
@@ -179,15 +181,18 @@ impl Decider<'_, '_> {
             if presence.stage() == Stage::Held {
                 self.transaction.grant(lease, 1, PROTOCOL.0);
             }
+
             let cause = if is_ordered { "an operator ended the hold" } else { "few other clients are still silent" };
             self.record_first_instance(
                 lease,
                 Reason { action: "is no longer held", cause, evidence: "no sign of life", is_routine: false },
             );
+
             if self.transaction.is_spent() {
                 break;
             }
         }
+
         self.put_hold(clients, Hold { is_ending: true, is_ordered, ..Hold::default() }, 0);
     }
 }

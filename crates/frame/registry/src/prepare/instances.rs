@@ -50,6 +50,7 @@ impl Decider<'_, '_> {
             }
             return Ok(());
         }
+
         let lease = session.lease();
         let in_service = count_publications(self.state(), &prefix);
         let other_rows = usize::from(Presence::of(self.state(), Clients::Sessions, lease).is_some());
@@ -58,6 +59,7 @@ impl Decider<'_, '_> {
         if exceeds(in_service, instances.len(), service_limit) {
             return Err(Refusal::TooManyServiceInstances { limit: service_limit });
         }
+
         let keyed =
             instances.into_iter().map(|instance| (instance_key(&service, &instance.address, session), instance));
         let new: BTreeMap<_, _> = keyed.collect();
@@ -65,6 +67,7 @@ impl Decider<'_, '_> {
         if exceeds(in_session, in_session - old.len() + new.len(), limit) {
             return Err(Refusal::TooManySessionInstances { limit });
         }
+
         let displaced = Reason {
             action: "was replaced",
             cause: "its connection published another list: a connection has one list for each service",
@@ -73,6 +76,7 @@ impl Decider<'_, '_> {
         };
         let reason = if new.is_empty() { Reason::asked("was deregistered", &client) } else { displaced };
         let dropped: Vec<Vec<u8>> = old.into_iter().filter(|key| !new.contains_key(key)).collect();
+
         let mut adds_instance = false;
         // New instances come first, so that the service is not empty in between.
         for (key, instance) in new {
@@ -85,10 +89,12 @@ impl Decider<'_, '_> {
             let publication = Publication { instance, client: client.clone(), ..Publication::default() };
             self.store(&service, &key, publication, lease)?;
         }
+
         for key in dropped {
             let removed = self.remove(&key, reason);
             self.outcome.affected.extend(removed);
         }
+
         self.check_service_size(&prefix, in_service, adds_instance)
     }
 

@@ -44,6 +44,7 @@ pub(super) fn reply(mut commands: Vec<CommandInfo>, keys: Keys, arguments: &[Byt
     commands.extend(OWN);
     commands.sort_by_key(|command| command.name);
     commands.dedup_by_key(|command| command.name);
+
     let all = || Value::Array(commands.iter().map(describe).collect());
     let [subcommand, names @ ..] = arguments else { return all() };
     match (lower_case(subcommand).as_str(), names.len()) {

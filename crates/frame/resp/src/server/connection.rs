@@ -61,10 +61,12 @@ pub(super) async fn serve<S: Service>(server: &Server, service: &S, connection: 
         },
     };
     link.update_list();
+
     let Err(end) = link.run().await;
     if matches!(end, End::Invalid(_) | End::Limit(_)) {
         info!(client = %address, "connection closed: {end}");
     }
+
     // The client notices a lost connection by itself.
     let _ = link.finish(end).await;
 }
@@ -247,6 +249,7 @@ impl<'a, S: Service> Link<'a, S> {
             // A web page can make a browser send a form, whose lines would run as commands.
             return Err(End::Limit("the client sent HTTP, but this port speaks Redis's protocol".to_owned()));
         }
+
         let own = command_list::own(&name);
         let is_restricted = self.is_restricted();
         let outage =

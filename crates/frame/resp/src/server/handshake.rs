@@ -65,6 +65,7 @@ impl<S: Service> Link<'_, S> {
             Some(Some(_)) => return Err(Value::error("NOPROTO unsupported protocol version")),
             Some(None) => return Err(Value::error("ERR Protocol version is not an integer or out of range")),
         };
+
         let mut options = arguments.get(1..).unwrap_or_default();
         let mut credentials = None;
         let mut name = None;
@@ -81,6 +82,7 @@ impl<S: Service> Link<'_, S> {
                 _ => return Err(Value::Error(format!("ERR Syntax error in HELLO option '{}'", printable(option)))),
             };
         }
+
         if let Some((user, password)) = credentials {
             self.log_in(user, password).await?;
         }
@@ -89,6 +91,7 @@ impl<S: Service> Link<'_, S> {
                 "NOAUTH HELLO must be called with the client already authenticated, or as HELLO <proto> AUTH <user> <pass>",
             ));
         }
+
         if let Some(name) = name {
             self.identity.name = name;
         }

@@ -26,6 +26,7 @@ pub(super) fn take_command(
         if extent.words > words_max {
             return Err(ProtocolError::new("unauthenticated multibulk length").into());
         }
+
         let memory = |bytes: usize| COPIES * bytes + WORD_BYTES * extent.words;
         let Some((bytes, charge)) = extent.is_exact.then(|| framed.take(extent.bytes)).flatten() else {
             if extent.bytes > READ_BYTES {
@@ -34,9 +35,11 @@ pub(super) fn take_command(
             }
             return Ok(None);
         };
+
         // A copy, so that a word that stays does not keep the buffer.
         let words = words(&Bytes::copy_from_slice(&bytes))?;
         *scanner = Scanner::default();
+
         let charge = match charge {
             Some(mut charge) => {
                 charge.resize(memory(extent.bytes));

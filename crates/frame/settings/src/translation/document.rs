@@ -289,6 +289,7 @@ impl<'a> Document<'a> {
             if self.join { "join = true\n" } else { "" },
             sections.remove("").unwrap_or_default()
         );
+
         // Writing to a string does not fail.
         for (member, addresses) in self.members.iter().zip(addresses) {
             let _ = write!(text, "\n[[members]]\nid = {}\nname = {}\n", member.id, quoted(&member.name));
@@ -297,9 +298,11 @@ impl<'a> Document<'a> {
                 let _ = writeln!(text, "{name} = {}", quoted(&addresses[name].to_string()));
             }
         }
+
         for (section, lines) in &sections {
             let _ = write!(text, "\n[{section}]\n{lines}");
         }
+
         if !self.remarks.is_empty() {
             text.push_str("\n# Differences from the original configuration:\n");
         }

@@ -15,17 +15,20 @@ pub fn read(file: &str, text: &str) -> Vec<(SourceSetting, bool)> {
         if line.is_empty() || line.starts_with(['#', '!']) {
             continue;
         }
+
         let mut whole = line.to_owned();
         while goes_on(&whole) {
             whole.pop();
             let Some((_, next)) = lines.next() else { break };
             whole.push_str(next.trim_start());
         }
+
         let (name, written) = divided(&whole);
         let value = unescaped(&written[..note(written).unwrap_or(written.len())]);
         let value = value.trim();
         let quoted = ['"', '\''].into_iter().find_map(|quote| value.strip_prefix(quote)?.strip_suffix(quote));
         let value = quoted.unwrap_or(value).trim().to_owned();
+
         let is_read_so = unescaped(written).trim() == value;
         let name = unescaped(name).trim().to_owned();
         found.push((SourceSetting { place: format!("{file}:{number}: "), name, value }, is_read_so));

@@ -101,6 +101,7 @@ impl Jwt {
             let names: Vec<&str> = known.iter().map(|(name, _)| *name).collect();
             return Err(format!("unknown sign-method {method:?}, use one of {}", names.join(", ")));
         };
+
         let random = SystemRandom::new();
         let (signer, verifier) = match *family {
             Family::Shared(algorithm) => {
@@ -169,6 +170,7 @@ impl Jwt {
         let (signed, signature) = token.rsplit_once('.')?;
         let (head, body) = signed.split_once('.')?;
         let signature = URL_SAFE_NO_PAD.decode(signature).ok()?;
+
         // The method is ours whatever the token claims; one that claims another was not made by us.
         if read(head)?.get("alg")?.as_str()? != self.method {
             return None;
@@ -180,6 +182,7 @@ impl Jwt {
                 key.verify(signed.as_bytes(), &LongSignature::from_slice(&signature).ok()?).ok()?;
             }
         }
+
         let claims = read(body)?;
         let time = |name: &str| claims.get(name).map(Value::as_f64);
         #[expect(clippy::cast_precision_loss, reason = "seconds since 1970 are exact far beyond any date that matters")]
@@ -190,6 +193,7 @@ impl Jwt {
         if over || early {
             return None;
         }
+
         Some(Claims { user: claims.get("username")?.as_str()?.to_owned(), revision: claims.get("revision")?.as_u64()? })
     }
 }

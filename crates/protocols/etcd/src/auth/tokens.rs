@@ -70,6 +70,7 @@ impl TokenKind {
                 return Err(refuse(format!("duplicate {name}")));
             }
         }
+
         match kind {
             "simple" => Ok(TokenKind::Simple),
             "jwt" => {

@@ -127,6 +127,7 @@ pub(super) fn table(reader: &Reader<'_>, key: &[u8]) -> Option<Table> {
     if !accounts::enabled(&reader.state) {
         return None;
     }
+
     let access =
         |name: &[u8], [read, write]: [bool; 2]| Row::new(name).field("may_read", read).field("may_write", write);
     let visible = visible(reader, ROLE);
@@ -140,6 +141,7 @@ pub(super) fn table(reader: &Reader<'_>, key: &[u8]) -> Option<Table> {
         if name == ROOT.as_bytes() || visible.as_ref().is_some_and(is_hidden) {
             continue;
         }
+
         let mut permissions = accounts::decode::<Role>(row.value()).key_permission;
         permissions.retain(|granted| KeyRange::new(granted.key.clone(), granted.range_end.clone()).contains(key));
         if !permissions.is_empty() {
@@ -147,6 +149,7 @@ pub(super) fn table(reader: &Reader<'_>, key: &[u8]) -> Option<Table> {
             found.push(access(name, [Access::Read, Access::Write].map(allows)).link(ROLES, name));
         }
     }
+
     let table = Table::new("access", ACCESS, found);
     Some(Table { is_cut: table.is_cut || bytes >= SEARCHED_BYTES_MAX, ..table })
 }

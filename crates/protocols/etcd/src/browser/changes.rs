@@ -39,6 +39,7 @@ pub(super) async fn change_keys(shared: &Shared, credentials: &Credentials, chan
         }
         Change::Act { .. } => return Err(BrowseError::not_found("action")),
     };
+
     let success = vec![RequestOp { request: Some(operation) }];
     let request = TxnRequest { compare: vec![compare], success, failure: Vec::new() };
     let response = shared.transaction_for(credentials, request).await.map_err(|status| error::of_change(&status))?;

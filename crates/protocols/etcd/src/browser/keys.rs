@@ -66,6 +66,7 @@ fn offer_range(
     let superseded_after = |key: &[u8]| state.first_superseded_key(KEYS, &[key, &b"\0"[..]].concat());
     let mut superseded = if with_deleted { state.first_superseded_key(KEYS, from) } else { None };
     let mut rows = state.range(KEYS, Included(from), end.map_or(Unbounded, Excluded));
+
     loop {
         let next = rows.next();
         let until = next.map(|(key, _)| key).or(end);
@@ -74,6 +75,7 @@ fn offer_range(
             offer_deleted(state, scan, &key)?;
             superseded = superseded_after(&key);
         }
+
         let Some((key, stored)) = next else { return Continue(()) };
         if superseded.as_deref() == Some(key) {
             scan.charge(SEEK_BYTES + key.len());
@@ -142,6 +144,7 @@ pub(super) fn read(reader: &Reader<'_>, key: &[u8]) -> BrowseResult<Entry> {
 /// The ID of a version is its revision. The history goes on through deletions, to earlier keys of this name.
 pub(super) fn history(reader: &Reader<'_>, query: &HistoryQuery) -> BrowseResult<History> {
     check(reader, &query.name, Access::Read)?;
+
     let state = &reader.state;
     let wanted = query.start.as_deref().map(str::parse::<u64>).transpose();
     let wanted = wanted.map_err(|_| BrowseError::not_found("version"))?;
@@ -163,6 +166,7 @@ pub(super) fn history(reader: &Reader<'_>, query: &HistoryQuery) -> BrowseResult
         }
         _ => {}
     }
+
     let mut history = History::default();
     while let Some((revision, stored)) = next {
         let value = stored.map(|stored| stored.value().to_vec());

@@ -140,6 +140,7 @@ impl Access {
         let Some((_, endpoint, channel)) = best else {
             bail!("no endpoint reachable. Nothing was written. {}", reasons.join("; "))
         };
+
         let has_secret = self.user.is_some() || self.auth_jwt_token.is_some();
         if has_secret && !url(endpoint, tls.is_some()).starts_with("https://") {
             ensure!(
@@ -147,6 +148,7 @@ impl Access {
                 "{endpoint} does not reply without TLS, so no password or token was sent. If it has TLS, set --cacert FILE. Nothing was written"
             );
         }
+
         let token = self.token(endpoint, &channel).await?;
         Ok(Member { endpoint: endpoint.clone(), channel, token })
     }

@@ -29,15 +29,18 @@ pub(super) fn server(page: &mut MetricsPage, shared: &Shared, status: &Status) {
     page.gauge("etcd_server_is_leader", "1 if this member leads", u8::from(status.role == MemberRole::Leader));
     page.gauge("etcd_server_is_learner", "1 if this member is a learner", u8::from(status.role == MemberRole::Learner));
     page.counter("etcd_server_leader_changes_seen_total", "Leader changes", counters.leader_changes);
+
     page.gauge("etcd_server_proposals_committed_total", "Last committed entry", status.commit);
     page.gauge("etcd_server_proposals_applied_total", "Last applied entry", status.applied);
     page.gauge("etcd_server_proposals_pending", "Committed entries that are not applied yet", pending);
+
     let late = counters.late_heartbeats;
     let help = "Heartbeats sent late as leader";
     page.counter("etcd_server_heartbeat_send_failures_total", help, late);
     let turns = shared.handle.turns();
     let slow = turns.count() - turns.within(TURN_SLOW);
     page.counter("etcd_server_slow_apply_total", "Turns of the core that took longer than 0.1 seconds", slow);
+
     page.head("etcd_server_id", "gauge", "Member ID");
     let id = member_id(&status.ensemble, status.id);
     page.line("etcd_server_id", &format!("server_id=\"{id:x}\""), 1);
@@ -47,6 +50,7 @@ pub(super) fn server(page: &mut MetricsPage, shared: &Shared, status: &Status) {
     page.line("etcd_server_go_version", "server_go_version=\"none\"", 1);
     page.head("etcd_cluster_version", "gauge", "API version of the cluster");
     page.line("etcd_cluster_version", &format!("cluster_version=\"{CLUSTER_VERSION}\""), 1);
+
     let receiving = status.transfers.iter().filter(|transfer| !transfer.sending).count();
     let help = "Snapshots being received";
     page.gauge("etcd_server_snapshot_apply_in_progress_total", help, receiving);

@@ -32,24 +32,30 @@ pub(super) fn connections(
     let others = || status.members.iter().filter(|member| member.id != status.id);
     let number = |id| member_id(&status.ensemble, id);
     let ends = |member: &MemberStatus| format!("Local=\"{:x}\",Remote=\"{:x}\"", number(status.id), number(member.id));
+
     let name = "etcd_network_active_peers";
     page.head(name, "gauge", "1 while a connection to the peer stands");
     others().for_each(|member| page.line(name, &ends(member), u8::from(member.connected)));
+
     let name = "etcd_network_known_peers";
     page.head(name, "gauge", "1 for each member, this one included");
     status.members.iter().for_each(|member| page.line(name, &ends(member), 1));
+
     let ended = |member: &MemberStatus| traffic.get(&member.id).map_or(0, |one| one.disconnected);
     let name = "etcd_network_disconnected_peers_total";
     page.head(name, "counter", "Lost connections to the peer");
     others().for_each(|member| page.line(name, &ends(member), ended(member)));
+
     let name = "etcd_network_peer_sent_failures_total";
     page.head(name, "counter", "Seconds without a connection to the peer");
     for member in others() {
         page.line(name, &format!("To=\"{:x}\"", number(member.id)), metrics.sampler.unreachable_seconds(member.id));
     }
+
     let name = "etcd_network_peer_received_failures_total";
     page.head(name, "counter", "Lost connections from the peer");
     others().for_each(|member| page.line(name, &format!("From=\"{:x}\"", number(member.id)), ended(member)));
+
     let name = "etcd_network_peer_round_trip_time_seconds";
     page.head(name, "histogram", "Round trip time to the peer, in seconds");
     for member in others() {
@@ -127,6 +133,7 @@ pub(super) fn calls(page: &mut MetricsPage, metrics: &Metrics) {
         let (service, method) = path.trim_start_matches('/').split_once('/').unwrap_or_default();
         format!("grpc_method=\"{method}\",grpc_service=\"{service}\",grpc_type=\"{kind}\"")
     };
+
     let name = "etcd_server_client_requests_total";
     page.head(name, "counter", "Calls by the client's API version");
     for (version, totals) in metrics.calls.versions() {
@@ -134,12 +141,14 @@ pub(super) fn calls(page: &mut MetricsPage, metrics: &Metrics) {
             page.line(name, &format!("type=\"{kind}\",client_api_version=\"{version}\""), count);
         }
     }
+
     for (name, help, count) in MESSAGES {
         page.head(name, "counter", help);
         for (path, method) in methods {
             page.line(name, &labels(path, method.kind), count(method).load(Ordering::Relaxed));
         }
     }
+
     page.head("grpc_server_handled_total", "counter", "Finished calls, by method and code");
     for (path, method) in methods {
         let labels = labels(path, method.kind);
@@ -147,6 +156,7 @@ pub(super) fn calls(page: &mut MetricsPage, metrics: &Metrics) {
             page.line("grpc_server_handled_total", &format!("grpc_code=\"{code}\",{labels}"), count);
         }
     }
+
     let name = "grpc_server_handling_seconds";
     page.head(name, "histogram", "Duration of calls, by method, in seconds");
     for (path, method) in methods {

@@ -20,6 +20,7 @@ pub(super) fn write(page: &mut MetricsPage) {
     let files = limit(&limits, "Max open files");
     let memory =
         limit(&limits, "Max address space").map(|most| if most == "unlimited" { UNLIMITED.into() } else { most });
+
     let numbers: [Number; 11] = [
         ("process_cpu_seconds_total", "counter", "CPU time, in seconds", processor_seconds(&stat)),
         ("process_start_time_seconds", "gauge", "Start time, in seconds since 1970", start(&stat, &system)),
@@ -38,6 +39,7 @@ pub(super) fn write(page: &mut MetricsPage) {
         ("process_max_fds", "gauge", "Maximum number of open files and sockets", files.clone()),
         ("os_fd_limit", "gauge", "Maximum number of open files and sockets", files),
     ];
+
     for (name, kind, help, value) in numbers {
         if let Some(value) = value {
             page.single(name, kind, help, value);

@@ -23,6 +23,7 @@ pub(super) fn tables(page: &mut MetricsPage, shared: &Shared) {
         "Equal to the total size: nothing needs defragmentation",
         bytes,
     );
+
     page.gauge("etcd_debugging_mvcc_keys_total", "Keys", tables.len(KEYS));
     page.gauge("etcd_debugging_mvcc_current_revision", "The newest revision", tables.revision());
     page.gauge(
@@ -32,8 +33,10 @@ pub(super) fn tables(page: &mut MetricsPage, shared: &Shared) {
     );
     page.gauge("etcd_mvcc_db_open_read_transactions", "Always 0: there is no backend file", 0);
     shared.metrics.sampler.compactions(page);
+
     let leases = tables.lease_count_of(PROTOCOL.0);
     page.gauge("conclave_etcd_leases", "Leases of etcd clients", leases);
+
     let metrics = &shared.metrics;
     for (name, help, gauge) in [
         ("etcd_debugging_mvcc_watcher_total", "Open watches", &metrics.watches),
@@ -74,8 +77,10 @@ pub(super) fn requests(page: &mut MetricsPage, metrics: &Metrics) {
     ] {
         page.counter(name, help, count(counter));
     }
+
     let help = "Bytes of keys and values in put requests";
     page.gauge("etcd_debugging_mvcc_total_put_size_in_bytes", help, count(&metrics.put_bytes));
+
     let name = "etcd_server_range_duration_seconds";
     page.head(name, "histogram", "Duration of range requests until the first response, in seconds");
     page.labelled_histogram(name, "success=\"true\",", RANGE, &metrics.answered.read());

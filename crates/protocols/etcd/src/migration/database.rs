@@ -36,17 +36,20 @@ pub(crate) fn write<W: Write>(state: &State, open: impl FnOnce(u64) -> io::Resul
         (AUTH_ROLES, roles(state)),
         (META, meta(state)),
     ];
+
     let mut writer = BoltWriter::new();
     writer.add_bucket(KEY, || key_records(state, &changes));
     for (name, records) in &others {
         writer.add_bucket(name, move || records.iter().map(|(key, value)| (key.clone(), value.clone())));
     }
+
     let to = open(writer.bytes() + SHA256_OUTPUT_LEN as u64)?;
     let mut snapshot = Checksummed { to, checksum: Context::new(&SHA256) };
     writer.write(&mut snapshot)?;
     let Checksummed { mut to, checksum } = snapshot;
     to.write_all(checksum.finish().as_ref())?;
     to.flush()?;
+
     let [(_, leases), _, (_, users), (_, roles), _] = &others;
     let contents = Contents {
         revision: state.revision(),

@@ -52,6 +52,7 @@ fn read(arguments: &ImportArguments, import: Import) -> anyhow::Result<(Imported
         }
     });
     let (rows, mut report) = read?;
+
     if let Some(note) = note {
         writeln!(report, "note: {note}")?;
     }
@@ -120,6 +121,7 @@ impl Importer<'_> {
             let revision = revision.with_context(|| format!("invalid revision {}", name.escape_ascii()))?;
             let before = self.revision;
             self.revision = before.max(revision.main);
+
             // `--bump-revision` of a restore leaves a revision without a key.
             if value.is_empty() {
                 continue;
@@ -133,6 +135,7 @@ impl Importer<'_> {
                 );
                 return Err(self.file.inconsistent(problem).into());
             }
+
             let record = KeyValue::decode(value);
             let record = record.with_context(|| format!("invalid record of revision {}", revision.main))?;
             if revision.deleted {

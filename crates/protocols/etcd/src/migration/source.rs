@@ -52,9 +52,11 @@ pub(super) fn open(path: &Path, log: Option<&Path>) -> anyhow::Result<Source> {
     if let Some(advice) = archive::head(&database).ok().and_then(|head| archive::advice(&head)) {
         bail!("{shown}: {advice}, and import the result");
     }
+
     let file = BoltFile::open(&database)?;
     let is_etcd = file.has_bucket(META.as_bytes())?;
     ensure!(is_etcd, "{shown}: not a database of etcd: it has no bucket \"{META}\"");
+
     if let Some(version) = value(&file, META, STORAGE_VERSION)? {
         let version = String::from_utf8_lossy(&version);
         let (newest_major, newest_minor) = NEWEST_VERSION;
@@ -64,6 +66,7 @@ pub(super) fn open(path: &Path, log: Option<&Path>) -> anyhow::Result<Source> {
              newer version of conclave"
         );
     }
+
     let bytes = std::fs::metadata(&database)?.len();
     match bytes % UNIT_BYTES {
         CHECKSUM_BYTES => {
@@ -133,11 +136,13 @@ fn check_log(file: &BoltFile, database: &Path, log: Option<&Path>) -> anyhow::Re
             database.display()
         )));
     };
+
     let index = value(file, META, CONSISTENT_INDEX)?;
     let index = index.and_then(|index| index.first_chunk().copied()).map_or(0, u64::from_be_bytes);
     if let Some(waiting) = folder.map(|folder| newer_snapshot(folder, index)).transpose()?.flatten() {
         bail!("{}: a newer snapshot that etcd has not yet applied. {ADVICE}", waiting.display());
     }
+
     // Older versions do not count a change of a lease in the index, so the database may have it all the same.
     let mut leases = Vec::new();
     let mut records = file.records(LEASE.as_bytes(), Order::Ascending)?;
@@ -146,6 +151,7 @@ fn check_log(file: &BoltFile, database: &Path, log: Option<&Path>) -> anyhow::Re
     }
     // The file has negative ones last.
     leases.sort_unstable();
+
     let newer = wal::change_behind(&log, index, |id| leases.binary_search(&id).is_ok());
     if let Some(newer) = newer.with_context(|| format!("cannot check whether the database is complete. {ADVICE}"))? {
         bail!(

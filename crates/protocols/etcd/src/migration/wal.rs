@@ -115,6 +115,7 @@ impl<R: Read> Frames<R> {
         else {
             return Ok(None);
         };
+
         let padding = if length >> 63 == 1 { length >> 56 & 7 } else { 0 };
         let bytes = length & ((1 << 56) - 1);
         let mut frame = Vec::new();
@@ -122,6 +123,7 @@ impl<R: Read> Frames<R> {
         self.file.by_ref().take(bytes + padding).read_to_end(&mut frame)?;
         ensure!(frame.len() as u64 == bytes + padding, "truncated record: {} bytes of {bytes}", frame.len());
         frame.truncate(usize::try_from(bytes)?);
+
         let record = WalRecord::decode(&*frame).context("invalid record")?;
         let checksum = match (record.kind, self.checksum) {
             (CHECKSUM, _) => record.checksum,
@@ -129,6 +131,7 @@ impl<R: Read> Frames<R> {
             (_, None) => bail!("the file does not begin with a checksum"),
         };
         ensure!(checksum == record.checksum, "checksum mismatch");
+
         self.checksum = Some(checksum);
         self.at += 8 + bytes + padding;
         Ok(Some(record))

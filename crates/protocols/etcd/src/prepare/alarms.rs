@@ -102,11 +102,13 @@ pub(super) fn set(
         }
         AlarmAction::Deactivate => transaction.delete(ALARMS, &key),
     };
+
     let alarm = AlarmMember { member_id: request.member_id, alarm: kind.into() };
     let is_active = transaction.state().get(ALARMS, &key).is_some();
     if is_active != was_active {
         records::alarm(requester, transaction, alarm, is_active);
     }
+
     let alarms = changed.then_some(alarm).into_iter().collect();
     let revision = signed(transaction.state().revision());
     AlarmResponse { header: Some(ResponseHeader { revision, ..ResponseHeader::default() }), alarms }

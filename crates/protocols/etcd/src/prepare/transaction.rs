@@ -118,6 +118,7 @@ pub(super) fn write(
     effort.verify(limits)?;
     let chosen = Branch::new(transaction.state(), request);
     chosen.verify(transaction.state())?;
+
     let state = transaction.state();
     let most = limits.max_answer_bytes;
     let mut own = OwnPuts::default();
@@ -129,11 +130,13 @@ pub(super) fn write(
         return Err(Refusal::AnswerTooLarge);
     }
     limits.verify_reply(stored + own.shown_bytes + chosen.replaced_weight(state))?;
+
     if !chosen.touches_deleted(&mut Vec::new()) {
         transaction.allow_postponing();
     } else if effort.deleted > limits.max_deleted_keys {
         return Err(Refusal::TooManyDeletions);
     }
+
     // Reads of an old revision must not see our writes, even where ours is the only newer one.
     let before = chosen.reads_the_past().then(|| transaction.state().clone());
     let response = chosen.carry_out(transaction, before.as_ref());
@@ -363,6 +366,7 @@ fn holds_for(compare: &Compare, row: Option<&Row>) -> bool {
         }
         (Err(_), _) => Ordering::Equal,
     };
+
     match CompareResult::try_from(compare.result) {
         Ok(CompareResult::Equal) => ordering.is_eq(),
         Ok(CompareResult::NotEqual) => ordering.is_ne(),

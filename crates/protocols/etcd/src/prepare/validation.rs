@@ -105,6 +105,7 @@ fn claims(operations: &[RequestOp]) -> Result<WriteSet<'_>, Refusal> {
             claims.deletes.insert_range(&request.key, &request.range_end);
         }
     }
+
     for operation in operations {
         if let Some(Request::RequestTxn(request)) = &operation.request {
             let success = self::claims(&request.success)?;
@@ -119,6 +120,7 @@ fn claims(operations: &[RequestOp]) -> Result<WriteSet<'_>, Refusal> {
             claims.deletes.extend(failure.deletes);
         }
     }
+
     for operation in operations {
         if let Some(Request::RequestPut(request)) = &operation.request {
             claims.put(&request.key)?;

@@ -119,6 +119,7 @@ impl<'s> Answer<'s> {
         if self.count_only {
             return Ok(false);
         }
+
         let limit = self.plan.limit.unwrap_or(usize::MAX);
         if let Some(sorted) = &self.sorted {
             for (key, row) in sorted.iter().take(limit) {
@@ -128,6 +129,7 @@ impl<'s> Answer<'s> {
             }
             return Ok(sorted.len() > limit);
         }
+
         let mut rows = Rows::new(self.state, &self.range, self.revision)?;
         let mut told = 0;
         while let Some((key, row)) = rows.next(self.plan.backward) {

@@ -83,6 +83,7 @@ fn describe<S: Command>(audit: Audit, request: &S) -> Audit {
     if !audit.is_on() {
         return audit;
     }
+
     let audit = audit.operation(&request.operation().name());
     match request.to_request() {
         Request::Put(put) => audit.subject(put.key),

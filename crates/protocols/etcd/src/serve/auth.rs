@@ -87,17 +87,20 @@ passed_on! {
                     return Err(Refusal::AuthFailed.into());
                 }
                 let user = user?;
+
                 let hash = user.password_hash.clone();
                 if !self.passwords.matches(password.clone(), hash).await.map_err(passwords::refusal)? {
                     login.fail(Some(&name)).await;
                     return Err(Refusal::AuthFailed.into());
                 }
+
                 // The check took its time. If the user changed meanwhile, it said nothing about him as he is now.
                 let now = self.handle.view();
                 let settings = accounts::settings(&now);
                 if !settings.enabled || accounts::user(&now, &name).as_ref() != Some(&user) {
                     continue;
                 }
+
                 let salt = u64::from_le_bytes(passwords::secret()?[..8].try_into().expect("eight bytes of a secret"));
                 let token = self.tokens.make(settings, &name, &user, unix_seconds(), salt);
                 let token = token.ok_or(Refusal::VerifyOnly)?;

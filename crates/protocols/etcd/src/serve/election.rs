@@ -183,6 +183,7 @@ async fn observe(
             leader.as_ref().and_then(|leader| leader.kv.as_ref()).map(|kv| (kv.key.clone(), kv.create_revision));
         let is_watched = now_leading == leading;
         leading = now_leading;
+
         if let Some(leader) = leader.filter(|_| seen != shown) {
             shown = seen;
             // The buffer for the largest response stays until the stream ends.

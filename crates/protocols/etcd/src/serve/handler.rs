@@ -69,6 +69,7 @@ pub(super) async fn serve(
         client_memory_bytes: shared.handle.limits().client_memory_bytes,
         incomplete: metering::incomplete(options.receive_timeout),
     };
+
     let traffic = if kind == PortKind::Api { Arc::clone(&shared.metrics.traffic) } else { Arc::default() };
     let shutdown = shared.shutdown.clone();
     let router = routes.prepare().into_axum_router();

@@ -101,6 +101,7 @@ impl Shared {
     ) -> Result<Response<RangeResponse>, Status> {
         Metrics::add(&self.metrics.ranges);
         validation::range(&request)?;
+
         if !self.has_caught_up() {
             let refusal = |why: Unconfirmed| {
                 if request.serializable { unconfirmed(Code::Unavailable, &why) } else { status_of_read_failure(&why.0) }
@@ -109,11 +110,13 @@ impl Shared {
             Box::pin(self.caught_up()).await.map_err(refusal)?;
         }
         let caller = self.identify(credentials)?;
+
         let asked = Instant::now();
         let key = request.key.clone();
         let view = self.view_of_keys(request.serializable, request.revision).await;
         let began = Instant::now();
         let view = view.inspect_err(|_| call::note_read(asked, began, "Range", &key))?;
+
         let answer = self.read_range(view, &caller, request).await;
         self.metrics.range_read(began, answer.is_ok());
         call::note_read(asked, began, "Range", &key);
@@ -170,6 +173,7 @@ impl Shared {
     ) -> Result<Response<TxnResponse>, Status> {
         validation::transaction(&request, self.options.max_txn_operations).map_err(call::refused)?;
         let caller = self.identify(credentials)?;
+
         if !prepare::is_read_only(&request) {
             let estimate = reply::of_transaction(&self.handle.view(), &request);
             let response = match estimate {
@@ -179,11 +183,13 @@ impl Shared {
             self.metrics.transaction(&request, response.get_ref());
             return Ok(response);
         }
+
         let asked = Instant::now();
         let key = crate::command::first_key(&request).to_vec();
         let view = self.view_of_keys(prepare::is_serializable(&request), prepare::newest_revision(&request)).await;
         let began = Instant::now();
         let view = view.inspect_err(|_| call::note_read(asked, began, "Txn", &key))?;
+
         let answer = self.read_transaction(view, &caller, request).await;
         call::note_read(asked, began, "Txn", &key);
         answer
@@ -261,10 +267,12 @@ impl Shared {
                     return Ok((Read::Done(response), bytes));
                 }
             }
+
             // The request stays in memory until the last piece is made.
             let working_bytes = prepare::working_bytes(view, &request).saturating_add(request.encoded_len());
             Ok((Read::Large(Arc::clone(view)), large::reservation(working_bytes)))
         };
+
         match self.within_budget(view, read).await? {
             Read::Done(response) => {
                 self.metrics.transaction(&request, &response);
@@ -286,6 +294,7 @@ impl Shared {
                 Ok((piece, _)) => piece,
                 Err(refusal) => return pieces.end(refusal.into()),
             };
+
             let total = *total.get_or_insert(piece.count);
             sent += crate::tables::signed_count(piece.kvs.len());
             let next = match piece.kvs.last() {
@@ -298,6 +307,7 @@ impl Shared {
             } else {
                 piece = RangeResponse { kvs: piece.kvs, ..RangeResponse::default() };
             }
+
             let piece = RangeStreamResponse { range_response: Some(piece) };
             match (pieces.send(piece), next) {
                 (true, Some(next)) => request.key = next.into(),

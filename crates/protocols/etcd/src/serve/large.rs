@@ -140,10 +140,12 @@ fn send(layout: Result<Layout<'_>, Status>, length: LengthSender, mut pieces: Ch
         // The client may be gone.
         Err(status) => return drop(length.send(Err(status))),
     };
+
     let bytes = layout.bytes();
     if length.send(Ok(bytes)).is_err() {
         return;
     }
+
     let capacity = if bytes <= WHOLE_BYTES { bytes } else { 2 * PIECE_BYTES };
     let piece_bytes = if bytes <= WHOLE_BYTES { usize::MAX } else { PIECE_BYTES };
     let mut buffer = BytesMut::with_capacity(capacity);
@@ -157,6 +159,7 @@ fn send(layout: Result<Layout<'_>, Status>, length: LengthSender, mut pieces: Ch
         // Ranges that sort much and show little may never fill a piece.
         if pieces.is_abandoned() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     });
+
     if is_whole && !buffer.is_empty() {
         // A client that left needs no end.
         pieces.send(buffer.freeze());

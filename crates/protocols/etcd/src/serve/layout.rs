@@ -132,6 +132,7 @@ impl<'s> Layout<'s> {
             ControlFlow::Continue(())
         })?;
         let count = answer.frame().count;
+
         self.push(match self.format {
             Format::Grpc => RangeResponse { header: Some(header), ..RangeResponse::default() }.encode_to_vec(),
             Format::Json => json_head(&header).into_bytes(),
@@ -161,12 +162,14 @@ impl<'s> Layout<'s> {
                 (json_head(&header.unwrap_or_default()) + only_if(succeeded, ",\"succeeded\":true")).into_bytes()
             }
         });
+
         let branch = if succeeded { &request.success } else { &request.failure };
         let operations = branch.iter().filter_map(|operation| operation.request.as_ref());
         for (index, (operation, response)) in operations.zip(&outline.responses).enumerate() {
             if is_abandoned() {
                 return Err(Status::cancelled("context canceled"));
             }
+
             let place = self.parts.len();
             let bytes_before = self.bytes;
             let (number, name) = match (operation, &response.response) {
@@ -182,6 +185,7 @@ impl<'s> Layout<'s> {
                 }
                 _ => return Err(Refusal::Unreadable.into()),
             };
+
             let head = match self.format {
                 Format::Grpc => {
                     let bytes = self.bytes - bytes_before;
@@ -195,6 +199,7 @@ impl<'s> Layout<'s> {
             self.insert(place, head);
             self.message_bytes()?;
         }
+
         if self.format == Format::Json {
             self.push([only_if(!outline.responses.is_empty(), "}]"), "}"].concat().into_bytes());
         }

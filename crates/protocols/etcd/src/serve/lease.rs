@@ -78,6 +78,7 @@ impl Lease for Shared {
         if keys {
             permit::lease_keys(&view, &caller, id, Access::Read)?;
         }
+
         let gone = LeaseTimeToLiveResponse { header: Some(self.header()), id, ttl: -1, ..Default::default() };
         if lease(&view, id).is_none() {
             return Ok(Response::new(gone));
@@ -86,6 +87,7 @@ impl Lease for Shared {
         let Some(remaining) = remaining else { return Ok(Response::new(gone)) };
         let ttl = seconds(remaining.ttl_milliseconds);
         let granted_ttl = seconds(remaining.granted_milliseconds);
+
         let with_keys = |view: &View| {
             let mut attached = Vec::new();
             let mut rows = view.lease_rows(LeaseId(id));
@@ -152,6 +154,7 @@ async fn read_renewals(
         {
             return;
         }
+
         let id = match requests.message().await {
             Ok(Some(LeaseKeepAliveRequest { id })) => id,
             Ok(None) => return,
@@ -168,6 +171,7 @@ async fn read_renewals(
             permit::authenticated(&view, &caller)?;
             permit::lease_keys(&view, &caller, id, Access::Write)
         });
+
         let pending = if allowed.is_ok() { renew(&shared, id) } else { None };
         let renewal = Renewal { id, header: shared.header(), pending, refusal: allowed.err() };
         if renewals.send(renewal).await.is_err() {
@@ -200,6 +204,7 @@ async fn answer_renewals(
             () = responses.closed() => return,
         };
         let Some(renewal) = renewal else { return };
+
         let response = match renewal.refusal {
             Some(refusal) => Err(refusal.into()),
             None => answer(renewal).await.map_err(|failure| status_of_read_failure(&failure)),

@@ -59,6 +59,7 @@ impl Maintenance for Shared {
             let name = alarm.alarm().as_str_name();
             format!("memberID:{} alarm:{name} ", alarm.member_id)
         });
+
         Ok(Response::new(StatusResponse {
             header: Some(self.header()),
             version: API_VERSION.to_owned(),

@@ -128,6 +128,7 @@ impl Messages {
                 longest = longest.max(length);
             }
         });
+
         match &mut self.kind {
             Kind::Single { has_begun, .. } if begun + usize::from(*has_begun) > 1 => {
                 Err(Status::internal("the method takes one request message, and got more"))
@@ -194,17 +195,20 @@ impl HttpBody for Messages {
                 this.deadline = None;
                 return Poll::Ready(Some(Ok(Frame::data(piece))));
             }
+
             let frame = match Pin::new(&mut this.body).poll_frame(context) {
                 Poll::Ready(Some(frame)) => frame.map_err(|error| Status::from_error(error.into_inner()))?,
                 Poll::Ready(None) => return Poll::Ready(None),
                 Poll::Pending => return this.poll_deadline(context).map(|status| Some(Err(status))),
             };
             let Some(piece) = frame.data_ref() else { return Poll::Ready(Some(Ok(frame))) };
+
             this.deadline.iter_mut().for_each(|deadline| deadline.silent_ticks = 0);
             let bytes = this.look_at(piece)?;
             if bytes <= 2 * SMALL_BYTES {
                 return Poll::Ready(Some(Ok(frame)));
             }
+
             let account = Arc::clone(&this.client.account);
             this.admission = Some((Box::pin(async move { account.reserve(bytes).await }), piece.clone()));
         }

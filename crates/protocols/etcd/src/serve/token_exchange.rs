@@ -90,6 +90,7 @@ async fn learn(handle: &Handle, uses: &LastUses, age_seconds: u64, timeout: Dura
     let mut after: Digest = 0;
     // Later pages wait only for the members whose last page was full. So a silent member costs one timeout.
     let mut awaited: Option<BTreeMap<NodeId, Digest>> = None;
+
     loop {
         let mut answers = handle.ask_members(TOPIC, LastUses::question(after, age_seconds), timeout);
         let mut unfinished = BTreeMap::new();
@@ -99,6 +100,7 @@ async fn learn(handle: &Handle, uses: &LastUses, age_seconds: u64, timeout: Dura
             if awaited.as_mut().is_some_and(|awaited| awaited.remove(&member).is_none()) {
                 continue;
             }
+
             let last = match answer {
                 PeerAnswer::Answered(page) => uses.merge(&page).filter(|last| *last > after),
                 PeerAnswer::NotServed => None,
@@ -110,6 +112,7 @@ async fn learn(handle: &Handle, uses: &LastUses, age_seconds: u64, timeout: Dura
                 finished.insert(member);
             }
         }
+
         let Some(&next) = unfinished.values().min() else { return finished };
         after = next;
         awaited = Some(unfinished);

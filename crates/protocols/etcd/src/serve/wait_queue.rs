@@ -126,9 +126,11 @@ impl Shared {
                 })),
             ],
         };
+
         let estimate = crate::prepare::reply::of_transaction(&self.handle.view(), &request).unwrap_or(0);
         let response =
             self.submit_with_reply_budget(caller, &request, estimate).await.map_err(undecorated)?.into_inner();
+
         let header = response.header.unwrap_or_default();
         let existing = first_found(response);
         let touched = header.revision;

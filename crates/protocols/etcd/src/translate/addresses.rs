@@ -47,6 +47,7 @@ pub(super) fn translate(settings: &SourceSettings, this: &Arguments, document: &
         (None, Some(folder)) => format!("{}/conclave", folder.trim_end_matches('/')),
         (None, None) => format!("{name}.conclave"),
     };
+
     match settings.value("initial-cluster-state").map(str::to_lowercase).as_deref() {
         None | Some("new") => {}
         Some("existing") if this.live => document.remarks.push(
@@ -59,6 +60,7 @@ pub(super) fn translate(settings: &SourceSettings, this: &Arguments, document: &
             document.problems.push(format!("--initial-cluster-state={other}: must be `new` or `existing`"));
         }
     }
+
     for (flag, setting) in settings.iter() {
         let finds_members = ["discovery", "discovery-srv", "discovery-endpoints", "discovery-token"].contains(&flag);
         if finds_members && settings.get("initial-cluster").is_none() {
@@ -68,6 +70,7 @@ pub(super) fn translate(settings: &SourceSettings, this: &Arguments, document: &
             );
         }
     }
+
     let host = this.host.as_deref().and_then(|host| {
         let host = host_of(host).filter(|host| !is_any(host));
         if host.is_none() {
@@ -77,6 +80,7 @@ pub(super) fn translate(settings: &SourceSettings, this: &Arguments, document: &
         }
         host
     });
+
     let advertised = urls(settings, "advertise-client-urls", document);
     let own = own_peer(settings, &name, host.as_deref(), &advertised, document);
     let client = own_client(settings, host.as_deref(), &advertised, &own, document);
@@ -86,12 +90,15 @@ pub(super) fn translate(settings: &SourceSettings, this: &Arguments, document: &
             document.remark(setting, &format!("a member advertises only one address, {kept}"));
         }
     }
+
     let mut members = members(settings, &name, own, &client, document);
     number(&mut members, &name, this.id);
     document.members = members;
     document.member = name;
+
     listen(settings, document);
     pages(settings, document);
+
     if document.join {
         let id = document.members.iter().find(|member| member.name == document.member).map_or(0, |member| member.id);
         document.remarks.push(format!(
@@ -163,6 +170,7 @@ fn own_peer(
             .cloned()
             .unwrap_or_else(|| Address::on(LOOPBACK_HOST, PEER_PORT)),
     };
+
     if !address.is_any() {
         return address;
     }
@@ -193,6 +201,7 @@ fn own_client(
     if let Some(address) = listened.iter().find(is_from_elsewhere).filter(|_| advertised.is_empty()) {
         return address.clone();
     }
+
     let port = advertised.first().or(listened.first()).map_or(CLIENT_PORT, |address| address.port);
     let is_open = advertised.iter().chain(&listened).any(Address::is_any);
     match host {
@@ -220,11 +229,13 @@ fn members(
             .refuse(setting, &format!("this member, --name={name}, is missing. Add it to the list, or correct --name"));
     }
     cluster.insert(name.to_owned(), own);
+
     for (member, address) in cluster.iter().filter(|(_, address)| address.is_any()) {
         document.problems.push(format!(
             "--initial-cluster: members cannot connect to {member} at {address}. Write its host name or IP address"
         ));
     }
+
     let mut sorted: Vec<(String, Address)> = cluster.into_iter().collect();
     if document.join {
         sorted.sort_by_key(|(member, _)| member == name);
@@ -302,6 +313,7 @@ fn listened(settings: &SourceSettings, flag: &str, default: u16, document: &mut 
             ));
             continue;
         }
+
         if is_loopback(&address.host) && !address.host.starts_with(['[', '1']) {
             LOOPBACK_HOST.clone_into(&mut address.host);
         }
@@ -313,6 +325,7 @@ fn listened(settings: &SourceSettings, flag: &str, default: u16, document: &mut 
     if addresses.is_empty() {
         return vec![Address::on(LOOPBACK_HOST, default)];
     }
+
     let covers = |other: &Address, address: &Address| other != address && other.port == address.port && other.is_any();
     addresses.iter().filter(|address| !addresses.iter().any(|other| covers(other, address))).cloned().collect()
 }

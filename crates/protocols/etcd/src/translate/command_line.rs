@@ -18,6 +18,7 @@ pub(crate) fn read(words: &[String]) -> Result<Vec<(String, SourceSetting)>, Str
     };
     let words: Vec<String> =
         words.iter().flat_map(|word| if is_line(word) { split(word) } else { vec![word.clone()] }).collect();
+
     let mut found = Vec::new();
     let mut words = words.iter().enumerate().peekable();
     while let Some((number, written)) = words.next() {
@@ -32,6 +33,7 @@ pub(crate) fn read(words: &[String]) -> Result<Vec<(String, SourceSetting)>, Str
             }
             return Err(format!("{written:?} is not a flag: write --flag=value"));
         };
+
         let (name, value) = match flag.split_once('=') {
             Some((name, value)) => (name, value.trim().to_owned()),
             None if SWITCHES.contains(&plain(flag)) => {
@@ -48,6 +50,7 @@ pub(crate) fn read(words: &[String]) -> Result<Vec<(String, SourceSetting)>, Str
                 }
             }
         };
+
         let unquoted = value.trim_matches(['"', '\'']).to_owned();
         found.push((
             name.to_lowercase(),

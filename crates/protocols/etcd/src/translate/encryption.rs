@@ -36,6 +36,7 @@ pub(super) fn clients(settings: &SourceSettings, document: &mut Document<'_>) {
     let makes_its_own = says(settings, "auto-tls", document);
     let files = ["cert-file", "key-file", "trusted-ca-file"].map(|flag| settings.get(flag));
     let is_encrypted = is_encrypted(settings, "listen-client-urls");
+
     if is_encrypted == Some(false) {
         let demand = settings.get("client-cert-auth").filter(|_| demands);
         let own = settings.get("auto-tls").filter(|_| makes_its_own);
@@ -47,6 +48,7 @@ pub(super) fn clients(settings: &SourceSettings, document: &mut Document<'_>) {
         }
         return;
     }
+
     match files {
         [Some(certificate), Some(key), authorities] => {
             document.set("etcd.tls_certificate", &certificate.value, certificate);
@@ -79,6 +81,7 @@ pub(super) fn peers(settings: &SourceSettings, document: &mut Document<'_>) {
     let files: Vec<&SourceSetting> = flags.iter().filter_map(|flag| settings.get(flag)).collect();
     let urls = ["listen-peer-urls", "initial-advertise-peer-urls"];
     let is_encrypted = urls.iter().find_map(|flag| is_encrypted(settings, flag));
+
     if is_encrypted == Some(false) {
         for setting in files.into_iter().chain(switched_on) {
             document

@@ -73,6 +73,7 @@ fn single(name: &str, setting: &SourceSetting, document: &mut Document<'_>) {
     let Some((_, translation)) = FLAGS.iter().find(|(known, _)| *known == name) else {
         return document.remarks.push(format!("{}: ignored, because it is not an etcd flag", setting.named()));
     };
+
     match translation {
         Elsewhere => {}
         Needless(reason) => document.note_needless(name, reason),
@@ -179,6 +180,7 @@ fn history(settings: &SourceSettings, document: &mut Document<'_>) {
     if mode == "periodic" || number == Some(0) {
         document.remark(setting, "history is also compacted beyond limits.history_revisions and limits.history_bytes");
     }
+
     match (mode.as_str(), number) {
         ("periodic" | "revision", Some(0)) => {}
         ("revision", Some(revisions)) => {

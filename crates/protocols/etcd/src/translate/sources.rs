@@ -28,9 +28,11 @@ pub(super) fn gather(environment: Option<&str>, flags: &[String]) -> Result<Sour
              -- --config-file=FILE"
         ));
     }
+
     for (name, setting) in command_line::read(flags)? {
         settings.insert(command_line::plain(&name), setting);
     }
+
     match settings.get("config-file").cloned() {
         Some(file) => of_file(&file, &settings),
         None => Ok(settings),

@@ -24,6 +24,7 @@ pub(super) fn read(file: &str, text: &str, prefix: &str) -> Result<Vec<SourceSet
         if line.is_empty() || line.starts_with(['#', ';', '!']) {
             continue;
         }
+
         let before = BEFORE.iter().find_map(|(before, is_split)| Some((line.strip_prefix(before)?, *is_split)));
         let (mut rest, is_split) = before.unwrap_or((line, false));
         loop {
@@ -45,6 +46,7 @@ pub(super) fn read(file: &str, text: &str, prefix: &str) -> Result<Vec<SourceSet
             }
         }
     }
+
     if problems.is_empty() { Ok(found) } else { Err(problems) }
 }
 
@@ -80,12 +82,14 @@ fn assignment<'a>(
         let (name, value, _) = assignment(&inner, false, known)?;
         return Ok((name, value, behind));
     }
+
     let end = text.find(['=', ':']).ok_or_else(malformed)?;
     let name = text[..end].trim();
     let is_name = |sign: char| sign.is_ascii_alphanumeric() || sign == '_';
     if name.is_empty() || !name.chars().all(is_name) {
         return Err(malformed());
     }
+
     let rest = text[end + 1..].trim_start();
     let name = name.to_uppercase();
     if let Some((quote, rest)) = opening(rest) {
@@ -97,6 +101,7 @@ fn assignment<'a>(
         }
         return Ok((name, value.trim().to_owned(), behind));
     }
+
     let blank = |sign: char| sign == ' ' || sign == '\t';
     let end = if is_split { rest.find([' ', '\t', ';']) } else { note(rest) }.unwrap_or(rest.len());
     let value = rest[..end].trim_end_matches(|sign: char| blank(sign) || sign == ';');

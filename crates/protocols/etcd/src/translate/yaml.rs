@@ -55,6 +55,7 @@ impl Reading<'_> {
         if self.open.len() > DEPTH_MAX {
             return Err(format!("{place}sections are nested too deeply: the limit is {DEPTH_MAX} levels"));
         }
+
         match event {
             Event::Scalar(value, style, ..) => {
                 let is_none = style == ScalarStyle::Plain && ["", "~", "null"].contains(&value.to_lowercase().as_str());

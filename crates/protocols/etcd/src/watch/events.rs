@@ -89,6 +89,7 @@ fn previous(change: &Change, first: impl FnOnce() -> Option<Change>) -> Option<R
 fn encode(change: &Change, first: Option<impl FnOnce() -> Option<Change>>) -> Vec<u8> {
     let Some(after) = &change.after else { return event(change, first).encode_to_vec() };
     let before = first.and_then(|first| previous(change, first));
+
     // These are the fields `kv` and `prev_kv`. The type of a put is the default, which is not encoded.
     let fields = [(2, Some(after)), (3, before.as_ref())].map(|(field, row)| {
         let row = row?;
@@ -96,6 +97,7 @@ fn encode(change: &Change, first: Option<impl FnOnce() -> Option<Change>>) -> Ve
         let length = field_bytes(change.key.len()) + numbers.encoded_len() + field_bytes(row.value().len());
         Some((field, numbers, row.value(), length))
     });
+
     let mut output = Vec::with_capacity(fields.iter().flatten().map(|(.., length)| field_bytes(*length)).sum());
     for (field, mut numbers, value, length) in fields.into_iter().flatten() {
         // The fields of a `KeyValue` are the key, three numbers, the value and the lease.

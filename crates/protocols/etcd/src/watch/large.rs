@@ -95,12 +95,14 @@ pub(super) async fn send(
     if longest > sizes.message_bytes || u32::try_from(longest).is_err() {
         return Err(TooLarge(longest));
     }
+
     for (number, &bytes) in (1..).zip(&messages) {
         frame.fragment = number < messages.len();
         let mut length = u32::try_from(frame.encoded_len() + bytes).ok();
         send_buffer.emptied().await;
         let gathered =
             if sizes.is_gathered { Some(send_buffer.account().reserve(bytes * JSON_FACTOR).await) } else { None };
+
         let mut left = bytes;
         while left > 0 {
             send_buffer.emptied().await;
@@ -110,12 +112,14 @@ pub(super) async fn send(
             } else {
                 send_buffer.account().reserve(most).await
             };
+
             let mut piece = BytesMut::with_capacity(most.min(2 * PIECE_BYTES));
             if let Some(length) = length.take() {
                 piece.put_u8(0);
                 piece.put_u32(length);
                 frame.encode_raw(&mut piece);
             }
+
             while left > 0 && piece.len() < PIECE_BYTES {
                 let event = events.next().expect("the second pass finds the events that the first one measured");
                 let bytes = event.as_ref().map_or(0, |event| field::encoded_len(EVENTS, event));
@@ -127,6 +131,7 @@ pub(super) async fn send(
                 left -= bytes;
                 turn.count(bytes).await;
             }
+
             send_buffer.put(piece, reserved);
         }
     }

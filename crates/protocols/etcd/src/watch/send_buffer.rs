@@ -225,6 +225,7 @@ impl HttpBody for Events {
         if this.is_over {
             return Poll::Ready(None);
         }
+
         let mut outgoing = this.outgoing.poll();
         if outgoing.is_pending()
             && let Some(serving) = &mut this.serving
@@ -234,6 +235,7 @@ impl HttpBody for Events {
             }
             outgoing = this.outgoing.poll();
         }
+
         outgoing.map(|next| match next {
             Ok(responses) => Some(Ok(Frame::data(responses))),
             Err(end) => {

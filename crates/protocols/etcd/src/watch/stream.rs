@@ -227,11 +227,13 @@ impl Stream {
             self.exceeded_limit = Some("etcd.max_watches_per_stream");
             return Err(format!("etcdserver: the stream has {limit} watches, max_watches_per_stream allows no more"));
         }
+
         let key = if request.key.is_empty() { Bytes::from_static(b"\0") } else { request.key };
         let range = KeyRange::new(key, request.range_end);
         if range.is_empty() {
             return Err("mvcc: watcher range is empty".to_owned());
         }
+
         let limit = self.limits.key_bytes;
         if self.key_bytes + range.bytes() > limit {
             self.exceeded_limit = Some("etcd.max_watched_key_bytes");
@@ -240,6 +242,7 @@ impl Stream {
                  max_watched_key_bytes allows no more"
             ));
         }
+
         let id = self.id_for(request.watch_id)?;
         Ok(Watch {
             id,

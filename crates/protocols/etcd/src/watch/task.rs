@@ -63,6 +63,7 @@ pub(crate) async fn serve_stream(
     let _counted = GaugeGuard::new(&shared.metrics, 1, |metrics| &metrics.watch_streams);
     let mut behind = GaugeGuard::new(&shared.metrics, 0, |metrics| &metrics.unsynced_watches);
     let mut notices = notices(shared.options.watch_progress_interval);
+
     // What rarely happens waits in futures that are made once, not in new ones for each event.
     let mut account_change = pin!(next_change(shared.account_changes.clone()));
     let mut refusal = pin!(guard.refusal());
@@ -70,6 +71,7 @@ pub(crate) async fn serve_stream(
     let mut asking = true;
     let gate = Gate::default();
     let mut heard_before = (true, true);
+
     loop {
         while session.stream.outgoing() == 0
             && let Some(delivery) = session.mailbox.try_recv()
@@ -77,6 +79,7 @@ pub(crate) async fn serve_stream(
             session.deliver(delivery);
         }
         behind.set(session.stream.behind());
+
         session.send_all(&responses);
         if session.stream.outgoing() > 0 {
             unread.start(|| session.stream.outgoing_bytes());
@@ -85,11 +88,13 @@ pub(crate) async fn serve_stream(
             // Boxed, so that the future of every stream stays small.
             Box::pin(session.send_large(&responses)).await;
         }
+
         let waiting = session.stream.outgoing();
         if waiting == 0 {
             session.gathered.resize(0);
             unread.end();
         }
+
         let heard @ (hears_requests, hears_ticks) = (asking && waiting < OUTBOX_RESPONSES, waiting == 0);
         if std::mem::replace(&mut heard_before, heard) != heard {
             gate.open();
@@ -103,6 +108,7 @@ pub(crate) async fn serve_stream(
                 refusal = &mut refusal => ControlEvent::Refusal(refusal),
             }
         };
+
         tokio::select! {
             () = responses.room(session.room_needed()), if waiting > 0 => {}
             delivery = session.mailbox.recv(), if waiting == 0 => session.deliver(delivery),
@@ -233,6 +239,7 @@ impl<'d> Session<'d> {
         // Most responses differ only in their watch, so their header is encoded once for each revision.
         let mut header = Vec::new();
         let mut header_revision = None;
+
         while self.stream.outgoing() > 0 {
             let waiting = self.stream.outgoing();
             let is_sent = self.stream.send_events(|due, bytes| {
@@ -248,12 +255,14 @@ impl<'d> Session<'d> {
             if is_sent {
                 continue;
             }
+
             let has_room = !self.stream.is_next_large() && responses.has_room(self.stream.next_bytes());
             let Some(mut response) = has_room.then(|| self.stream.pop()).flatten() else { break };
             events += response.events.len();
             self.shared.complete(&mut response, term);
             responses.send(&response);
         }
+
         self.shared.metrics.events.fetch_add(events as u64, Ordering::Relaxed);
     }
 
@@ -272,11 +281,13 @@ impl<'d> Session<'d> {
                 if self.watches.try_resize(self.stream.resident_bytes(Some(&request))).is_err() {
                     return self.stream.refuse(NO_MEMORY.to_owned(), now);
                 }
+
                 let opening = self.stream.open(request, now);
                 if let Some(limit) = self.stream.exceeded_limit.take() {
                     self.meter.note_limit(limit);
                 }
                 self.watches.resize(self.stream.resident_bytes(None));
+
                 if let Some(opening) = opening {
                     self.permissions.opened(&opening, caller);
                     let live_from = self.announce(&opening);

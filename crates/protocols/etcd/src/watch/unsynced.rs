@@ -106,6 +106,7 @@ impl UnsyncedWatches {
         let mut count = 0;
         let unwatched_max = if can_skip { UNWATCHED_CHANGES + SEARCH_WORK * self.len() } else { usize::MAX };
         let mut last_watched = 0;
+
         let mut changes = history(state, revision)?;
         for scanned in 0_usize.. {
             let Some((changed_at, change)) = changes.next_ref() else { break };
@@ -121,6 +122,7 @@ impl UnsyncedWatches {
                 }
                 revision = changed_at;
             }
+
             if change.table != KEYS {
                 continue;
             }
@@ -135,6 +137,7 @@ impl UnsyncedWatches {
                     gathered.truncate(gathered.partition_point(|(_, notice)| notice.revision < revision));
                     return large.push((token, range));
                 }
+
                 let notice = notice.get_or_insert_with(|| Arc::new(Notice::new(change.to_change(revision))));
                 gathered.push((token, Arc::clone(notice)));
                 walk.changes += 1;
@@ -143,6 +146,7 @@ impl UnsyncedWatches {
                     walk.bytes += event_bytes(notice, event_filter.previous);
                 }
             });
+
             for (token, range) in large {
                 self.index.remove(KEYS, &interest(range), &token);
                 walk.large.insert(token, revision);

@@ -43,6 +43,7 @@ pub(super) async fn run(
     if ![TAKE_OUT, PUT_BACK].contains(&action) {
         return Err(BrowseError::not_found("action"));
     }
+
     let member = shared.member.connection(PROTOCOL);
     let view = newest_state(&member).await?;
     let entry = std::str::from_utf8(name).ok().zip(std::str::from_utf8(argument).ok()).and_then(|(name, id)| {
@@ -54,6 +55,7 @@ pub(super) async fn run(
     });
     drop(view);
     let entry = entry.ok_or_else(|| BrowseError::not_found("instance"))?;
+
     let status = entry.standing.status();
     if offered(&entry).is_none_or(|offered| offered.name != action) {
         return Err(BrowseError::new(
@@ -61,6 +63,7 @@ pub(super) async fn run(
             format!("the instance has the status {status} by now"),
         ));
     }
+
     let ends_override = action == PUT_BACK;
     let status = match entry.standing.overridden() {
         _ if !ends_override => Status::OutOfService,
@@ -68,6 +71,7 @@ pub(super) async fn run(
         // The client has reported this status, which wins over an override.
         _ => status,
     };
+
     let application = entry.registration.application;
     let id = entry.registration.id;
     let change = SetStatus {

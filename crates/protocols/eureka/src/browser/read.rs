@@ -54,11 +54,13 @@ fn offer_applications(scan: &mut Scan<'_>, state: &State, scope: &Scope, query: 
     in_scope.pop();
     let resumed = ServiceName::of_key(&query.start).map_or_else(|| query.start.clone(), |service| service.key());
     let mut rows = state.range(SERVICES, Included(resumed.as_slice().max(in_scope.as_slice())), Unbounded);
+
     while let Some((key, _)) = rows.next().filter(|(key, _)| key.starts_with(&in_scope)) {
         let name = application_name(&ServiceName::of_key(key).unwrap_or_default().name);
         let is_wanted = name.as_bytes().starts_with(scan.prefix());
         let application = is_wanted.then(|| eureka::application(state, scope, &name)).flatten();
         let mut work = if is_wanted { APPLICATION_BYTES } else { NAME_BYTES };
+
         if let Some(application) = application.filter(|application| cursor_of(application) == key) {
             scan.offer_at(key, name.as_bytes(), &[], |row| {
                 let entries = eureka::each_entry(state, &application).inspect(|entry| work += work_of(entry));
@@ -106,6 +108,7 @@ pub(super) fn list_all(state: &State, scope: &Scope, kind: &str, query: &Query) 
                 scan.offer_row(format!("{name}\0{id}").as_bytes(), row)
             });
         }
+
         let mut foreign = 0_usize;
         let mut replicas = 0_usize;
         let statuses = statuses(entries.inspect(|entry| {
@@ -116,6 +119,7 @@ pub(super) fn list_all(state: &State, scope: &Scope, kind: &str, query: &Query) 
         let row = row.field("instances_on_old_servers", replicas);
         if statuses.is_empty() { ControlFlow::Continue(()) } else { scan.offer_row(name.as_bytes(), row) }
     });
+
     scan.finish()
 }
 

@@ -62,6 +62,7 @@ pub(super) async fn renew(caller: &Caller, target: &Target<'_>, query: &str) -> 
         }
         Box::pin(wait_for_leader(member, &caller.shared.settings)).await?;
     }
+
     let look_up = |state: &State, dirty| eureka::renewal(state, &caller.shared.scope, &target.app, &target.id, dirty);
     let mut renewal = look_up(&member.view(), dirty_milliseconds);
     if !matches!(renewal, Renewal::Touch(_)) {
@@ -73,6 +74,7 @@ pub(super) async fn renew(caller: &Caller, target: &Target<'_>, query: &str) -> 
             keep_alive(caller, target, lease, dirty_milliseconds).await?;
         }
     }
+
     match renewal {
         Renewal::Touch(lease) => keep_alive(caller, target, lease, dirty_milliseconds).await.map(empty),
         // Java's clients read each body of this answer as an instance. After a text, they would fail and never register again.
@@ -152,6 +154,7 @@ pub(super) async fn set_status(
             })?
         }
     };
+
     let change = SetStatus {
         target: in_scope(caller, target),
         status: status.into(),

@@ -102,9 +102,11 @@ async fn run(shared: Arc<Shared>, incoming: Incoming, shutdown: Receiver<bool>) 
         client_memory_bytes,
         incomplete: Status::deadline_exceeded("the request is incomplete after eureka.receive_timeout: send it again"),
     };
+
     let exhausted = Status::resource_exhausted("too many open calls: limits.client_memory_bytes exceeded");
     let budget = Budget::new(shared.member.memory(), client_memory_bytes, PROTOCOL, exhausted);
     let traffic = Arc::clone(&shared.traffic);
+
     let settle = pending::settle(Arc::clone(&shared));
     let replicate = peers::run(Arc::clone(&shared));
     let open = move |connection: &Connection| Handler::new(&shared, &budget, connection);

@@ -190,12 +190,14 @@ async fn submit_all(shared: &Shared) -> bool {
         if batch.is_empty() {
             return true;
         }
+
         let submit = |register: Register| {
             (register.clone(), registry::submit(&shared.member, StreamId::NONE, shared.settings.limits(), register))
         };
         // All are queued before the first wait, so they share commits.
         let replies: Vec<_> = newer(&newest, &shared.scope, &batch).into_iter().map(submit).collect();
         drop(newest);
+
         let count = batch.len();
         for (register, reply) in replies {
             if reply.await.is_err_and(is_undecided) {

@@ -110,6 +110,7 @@ impl<'a> Route<'a> {
         let is_read = method == Method::GET || method == Method::HEAD;
         // HAProxy probes with OPTIONS.
         let is_probe = is_read || method == Method::OPTIONS;
+
         match segments.next() {
             Some("eureka") => {}
             None if is_probe => return Ok(Route::Home),
@@ -125,6 +126,7 @@ impl<'a> Route<'a> {
             }
             _ => return Err(unknown(path)),
         }
+
         segments.next_if_eq(&"v2");
         let mut parts = [""; 5];
         let mut count = 0;
@@ -132,6 +134,7 @@ impl<'a> Route<'a> {
             *part = segment;
             count += 1;
         }
+
         let method = if is_read { "GET" } else { method.as_str() };
         let target = |app: &'a str, id: &'a str| Target { app: decoded(app), id: decoded(id) };
         Ok(match (method, &parts[..count]) {

@@ -60,6 +60,7 @@ fn fields<S: Syntax>(out: &mut S, instance: &Instance) {
     out.port("port", instance.port);
     out.port("securePort", instance.secure_port);
     out.number("countryId", instance.country_id.into());
+
     if let Some(data_center) = &instance.data_center {
         out.open("dataCenterInfo", Some(data_center.name.class()));
         out.text("name", data_center.name.name());
@@ -68,6 +69,7 @@ fn fields<S: Syntax>(out: &mut S, instance: &Instance) {
         }
         out.close("dataCenterInfo");
     }
+
     let lease = &instance.lease;
     out.open("leaseInfo", None);
     out.number("renewalIntervalInSecs", lease.interval_seconds.into());
@@ -77,6 +79,7 @@ fn fields<S: Syntax>(out: &mut S, instance: &Instance) {
     out.number("evictionTimestamp", lease.evicted_milliseconds);
     out.number("serviceUpTimestamp", lease.up_milliseconds);
     out.close("leaseInfo");
+
     out.metadata(&instance.metadata);
     out.optional("appGroupName", instance.app_group_name.as_deref());
     out.optional("homePageUrl", instance.home_page_url.as_deref());
@@ -85,6 +88,7 @@ fn fields<S: Syntax>(out: &mut S, instance: &Instance) {
     out.optional("secureHealthCheckUrl", instance.secure_health_check_url.as_deref());
     out.optional("vipAddress", instance.vip_address.as_deref());
     out.optional("secureVipAddress", instance.secure_vip_address.as_deref());
+
     out.text("isCoordinatingDiscoveryServer", if instance.coordinating { "true" } else { "false" });
     out.quoted_number("lastUpdatedTimestamp", instance.updated_milliseconds);
     if let Some(dirty_milliseconds) = instance.dirty_milliseconds {

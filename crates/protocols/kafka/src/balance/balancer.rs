@@ -85,6 +85,7 @@ impl Balancer {
         self.model.put_nodes(sizes);
         let obstacle = self.model.balance_obstacle();
         self.model.put_rules(obstacle.is_some());
+
         let mut outlook = Outlook {
             seen: position(tables),
             is_paused: obstacle.is_some(),
@@ -96,15 +97,18 @@ impl Balancer {
         if self.model.balance.is_stopped {
             return (None, Outlook { is_settled: !tables.has_moves(), ..outlook });
         }
+
         // A new broker is recorded before its first replica, which hides that it is new.
         let command = self.undrain().or_else(|| self.advance(false)).or_else(|| self.steps(tables, now));
         let progress = self.model.planner.progress();
         outlook.planned_moves = progress.copies_planned;
         outlook.planned_leader_changes = progress.hand_overs_planned;
+
         let awaits_sizes = self.model.awaits_sizes(sizes);
         outlook.notes.extend(awaits_sizes.then(|| AWAITS_SIZES.to_owned()));
         let expects_size = self.model.expects_size() && (self.model.balances() || self.is_draining());
         outlook.notes.extend(expects_size.then(|| EXPECTS_SIZE.to_owned()));
+
         let is_waiting = !self.holds.is_empty()
             || expects_size
             || awaits_sizes
@@ -112,6 +116,7 @@ impl Balancer {
             || self.model.planner.next_deadline(now).is_some();
         let is_done =
             progress.copies_planned + progress.hand_overs_planned + progress.moves_under_way == 0 && !is_waiting;
+
         let command = command.or_else(|| self.advance(is_done));
         outlook.is_settled = is_done && command.is_none();
         (command, outlook)
@@ -136,11 +141,13 @@ impl Balancer {
             self.model = Model::with_absences(absent_since);
         }
         let has_new_brokers = self.model.put_brokers(tables.balance(), tables.brokers(), now);
+
         let ended = self.holds.extract_if(.., |&(topic, number), hold| {
             let epoch = tables.partition(topic, number).map(|partition| partition.partition_epoch);
             hold.until_milliseconds <= now || epoch != Some(hold.partition_epoch)
         });
         self.outdated.extend(ended.map(|(key, _)| key));
+
         let outdated = std::mem::take(&mut self.outdated);
         let has_new_sizes = std::mem::replace(&mut self.sizes_version, sizes.version) != sizes.version;
         let is_held =

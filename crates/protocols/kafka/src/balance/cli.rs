@@ -144,6 +144,7 @@ async fn run(Arguments { json, command }: Arguments, members: Arc<dyn AdminClien
         }
         KafkaCommand::Undrain { broker } => controller.post(UNDRAIN_PATH, &BrokerChoice { broker }).await?,
     };
+
     Ok(if json { as_json(&status) } else { text::status(&status) })
 }
 

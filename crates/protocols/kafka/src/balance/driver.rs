@@ -83,6 +83,7 @@ async fn balance(shared: &Shared) -> Result<(), String> {
         if !is_needed(Tables(&view)) {
             return Ok(());
         }
+
         let observed = shared.balance.observed();
         let started = Instant::now();
         let refused: Vec<(PartitionStep, String)> = std::mem::take(&mut refusals);
@@ -93,6 +94,7 @@ async fn balance(shared: &Shared) -> Result<(), String> {
         });
         let (command, mut outlook) = round.await?;
         let planning_time = started.elapsed();
+
         has_submitted = command.is_some();
         let mut pause = if outlook.is_settled { IDLE_PAUSE } else { BUSY_PAUSE };
         if let Some(command) = command {
@@ -108,6 +110,7 @@ async fn balance(shared: &Shared) -> Result<(), String> {
                 }
             }
         }
+
         shared.balance.publish_outlook(Some(outlook));
         // Planning takes at most half of a processor.
         sleep(planning_time.max(if refusals.is_empty() { pause } else { IDLE_PAUSE })).await;

@@ -127,12 +127,14 @@ fn describe(model: &Model, run: &DryRun, has_sizes: bool) -> Plan {
     });
     let mut brokers: Vec<BrokerChange> = brokers.collect();
     brokers.sort_by_key(|change| change.broker);
+
     let planned = |&Move { shard, from, to, bytes, cause }: &Move| {
         let step = Step { shard, action: Action::Add { node: to, replaces: from }, cause };
         let partition = model.partition_name(shard);
         let cause = model.planner.cause_text(&step);
         Some(PlannedMove { partition, from: model.broker_of(from?), to: model.broker_of(to), bytes, cause })
     };
+
     Plan {
         move_count: run.moves.len() as u64,
         bytes: has_sizes.then(|| run.moves.iter().filter_map(|one| one.bytes).fold(0, u64::saturating_add)),

@@ -103,6 +103,7 @@ impl Model {
         }
         self.balance = balance;
         self.now_milliseconds = now_milliseconds;
+
         let mut records: BTreeMap<_, _> = self.brokers.keys().map(|&id| (id, None)).collect();
         records.extend(registered.into_iter().map(|record| (record.broker_id, Some(record))));
         for (id, record) in records {
@@ -282,11 +283,13 @@ impl Model {
                 is_failed: self.brokers[&id].has_lost(partition),
             });
         }
+
         // The engine starts no copy until the primary is in sync. A repair must not wait for the preferred leader.
         let is_first_behind = replicas.first().is_none_or(|first| !first.is_in_sync);
         let leader = partition.replicas.iter().position(|&id| id == partition.leader);
         let is_repair = !is_reassigning(partition) && self.has_replica_to_replace(partition);
         let primary = if is_first_behind && is_repair { leader } else { Some(0) };
+
         let wanted = u8::try_from(replicas.iter().filter(|replica| !replica.is_leaving).count()).ok();
         let (bytes, copy_bytes) = self.bytes(name, partition, sizes);
         let shard = Shard {
@@ -304,6 +307,7 @@ impl Model {
                 || *self.exclusions.entry(partition.topic_id).or_insert_with(|| self.balance.settings.excludes(name)),
             ..Shard::default()
         };
+
         let set = *self.sets.entry(partition.topic_id).or_insert_with(|| self.planner.put_set(name));
         self.topics.insert(set, partition.topic_id);
         let id = ShardId { set, number: partition.partition_id.cast_unsigned() };

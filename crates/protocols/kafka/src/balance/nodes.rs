@@ -64,6 +64,7 @@ impl Model {
             let sum = uncounted.entry(copy.broker).or_default();
             *sum = sum.saturating_add(copy.bytes);
         }
+
         let node = |(&id, broker): (&i32, &Broker)| {
             let mut node = Node {
                 weight: weight(sizes.capacity(id), &classes),
@@ -79,6 +80,7 @@ impl Model {
             }
             node
         };
+
         for node in self.brokers.iter().map(node).collect::<Vec<_>>() {
             self.planner.put_node(node);
         }
@@ -121,6 +123,7 @@ impl Model {
         let racks: BTreeSet<&str> = counted.map(rack_of).collect();
         let heals = settings.heal && self.healing_obstacle().is_none();
         let filled = self.balance.filling.iter().map(i32::to_string);
+
         let rules = Rules {
             forced_zones: racks.into_iter().map(str::to_owned).collect(),
             disk_low_percent: settings.disk_low_percent,
@@ -139,6 +142,7 @@ impl Model {
             zone_word: "rack",
             ..Rules::default()
         };
+
         if *self.planner.rules() != rules {
             self.planner.set_rules(rules);
         }

@@ -32,6 +32,7 @@ pub(super) async fn ask_brokers(shared: &Arc<Shared>) {
     if shared.settings.broker_client.listener.is_none() {
         return;
     }
+
     // The brokers of this round with their epochs.
     let mut asked = BTreeSet::new();
     let mut round = Instant::now();
@@ -42,6 +43,7 @@ pub(super) async fn ask_brokers(shared: &Arc<Shared>) {
         }
         let mut due = Tables(&shared.member.view()).brokers();
         due.retain(|broker| !broker.fenced && asked.insert((broker.broker_id, broker.broker_epoch)));
+
         if !due.is_empty() {
             let outcomes = ask_all(shared, due).await;
             // Sizes may be large, and this task also fences brokers. So other threads build the new ones and free the old ones.
@@ -52,6 +54,7 @@ pub(super) async fn ask_brokers(shared: &Arc<Shared>) {
             }
             spawn_blocking(move || drop(old));
         }
+
         sleep(CHECK_INTERVAL).await;
     }
 }
@@ -60,6 +63,7 @@ async fn ask_all(shared: &Arc<Shared>, brokers: Vec<RegisterBrokerRecord>) -> BT
     let Some(client) = &shared.balance.client else { return BTreeMap::new() };
     let permits = Arc::new(Semaphore::new(PARALLEL_REQUESTS));
     let mut requests = JoinSet::new();
+
     for broker in brokers {
         let shared = Arc::clone(shared);
         let client = Arc::clone(client);
@@ -84,6 +88,7 @@ async fn ask_all(shared: &Arc<Shared>, brokers: Vec<RegisterBrokerRecord>) -> BT
             (id, outcome)
         });
     }
+
     requests.join_all().await.into_iter().collect()
 }
 

@@ -31,6 +31,7 @@ const RATES: [&str; 2] = ["leader.replication.throttled.rate", "follower.replica
 pub(super) fn status(tables: Tables<'_>, observed: &Observed, is_active_controller: bool) -> Status {
     let balance = tables.balance();
     let outlook = observed.outlook.as_deref().cloned().unwrap_or_default();
+
     let mut notes = Vec::new();
     if balance.is_stopped {
         notes.push(
@@ -46,6 +47,7 @@ pub(super) fn status(tables: Tables<'_>, observed: &Observed, is_active_controll
     } else {
         notes.push("This member is not the active controller, so it knows neither sizes nor the plan.".to_owned());
     }
+
     let scanned = scan(tables, observed);
     let is_empty = |id| {
         scanned.brokers.binary_search_by_key(&id, |one| one.broker).is_ok_and(|at| scanned.brokers[at].replicas == 0)
@@ -59,6 +61,7 @@ pub(super) fn status(tables: Tables<'_>, observed: &Observed, is_active_controll
         notes.push(format!("Clients reassign {partitions}. These count for moves_per_broker and concurrent_moves, and a run waits for them."));
     }
     notes.extend(note_on_rates(tables));
+
     Status {
         settings: balance.settings.assignments().into_iter().map(|setting| (setting.key, setting.value)).collect(),
         is_active_controller,
@@ -111,6 +114,7 @@ fn scan(tables: Tables<'_>, observed: &Observed) -> Status {
         (id, BrokerStatus { state, rack: record.rack, ..unregistered(id) })
     });
     let mut brokers: BTreeMap<i32, BrokerStatus> = registered.collect();
+
     let mut explainer = Explainer::new(tables, observed);
     let mut status = Status::default();
     for (name, topic) in tables.topics_from(&[]) {
@@ -120,9 +124,11 @@ fn scan(tables: Tables<'_>, observed: &Observed) -> Status {
                 broker.replicas += 1;
                 broker.preferred_leaders += u64::from(place == 0);
             }
+
             if status.waiting.len() < WAITING_LISTED {
                 status.waiting.extend(Waiting::of(&mut explainer, &name, &partition));
             }
+
             if is_reassigning(&partition) && tables.move_of(&partition).is_none() {
                 status.reassignment_count += 1;
                 if status.reassignments.len() < REASSIGNMENTS_LISTED {

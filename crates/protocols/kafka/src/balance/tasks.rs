@@ -108,6 +108,7 @@ fn describe(tables: Tables<'_>, observed: &Observed, broker: i32, drains: bool) 
         let not_draining = Text::new("The broker is not draining.", "该 Broker 未在排空。");
         return Preview { refusal: Some((if drains { draining } else { not_draining }).into()), ..preview };
     }
+
     balance.draining.retain(|other| *other != broker);
     if drains {
         preview.notices.extend(std::mem::take(&mut balance.is_stopped).then(|| Notice::warning(ENDS_STOP)));
@@ -118,11 +119,13 @@ fn describe(tables: Tables<'_>, observed: &Observed, broker: i32, drains: bool) 
             .push(Notice::plain(Text::new("Balancing is stopped, so no replica moves.", "均衡已停止，不会迁移副本。")));
         return preview;
     }
+
     let request = PlanRequest { remove: drains.then_some(broker).into_iter().collect(), ..PlanRequest::default() };
     let plan = match dry_run::plan_for(tables, observed, balance, &request) {
         Ok(plan) => plan,
         Err(reason) => return Preview { refusal: Some(Sentence::name(&reason)), ..preview },
     };
+
     let moves = plan.move_count;
     let leaders = plan.leader_changes;
     preview.notices.push(Notice::plain(Sentence::new(

@@ -132,6 +132,7 @@ fn partition(tables: Tables<'_>, rights: &Rights<'_>, name: &str) -> BrowseResul
     let (topic, number) = name.rsplit_once('-').ok_or_else(not_found)?;
     let id = topic_id(tables, rights, topic)?;
     let partition = number.parse().ok().and_then(|number| tables.partition(id, number)).ok_or_else(not_found)?;
+
     let may_see_brokers = rights.allow_on_cluster(Operation::Describe);
     let replicas = partition.replicas.iter().map(|replica| {
         let is_in_sync = partition.isr.contains(replica);
@@ -148,6 +149,7 @@ fn partition(tables: Tables<'_>, rights: &Rights<'_>, name: &str) -> BrowseResul
         }
     });
     let replicas = Table::new("replicas", Text::new("Replicas", "副本"), replicas);
+
     Ok(Entry::of(partition_row(topic, &partition))
         .field("partition_epoch", partition.partition_epoch)
         .field("adding_replicas", partition.adding_replicas)

@@ -52,6 +52,7 @@ pub(crate) fn of_topic(tables: Tables<'_>, rights: &Rights<'_>, name: &str, obse
 fn grid(tables: Tables<'_>, topics: impl IntoIterator<Item = (String, Uuid)>, observed: &Observed) -> Grid {
     let brokers = tables.brokers().into_iter().map(|broker| (broker.broker_id, broker)).collect();
     let cluster = Cluster { tables, brokers, balance: tables.balance(), observed };
+
     let mut counts: BTreeMap<i32, Counts> = cluster.brokers.keys().map(|id| (*id, Counts::default())).collect();
     let mut choice = GridChoice::default();
     for (topic, id) in topics {
@@ -64,9 +65,11 @@ fn grid(tables: Tables<'_>, topics: impl IntoIterator<Item = (String, Uuid)>, ob
             choice.offer(cluster.urgency(&partition), || (topic.clone(), partition));
         }
     }
+
     let mut counts = Vec::from_iter(counts);
     counts.sort_by_key(|(id, _)| cluster.brokers.get(id).and_then(|broker| broker.rack.as_deref()));
     let rows = counts.into_iter().map(|(id, counts)| cluster.row(id, counts)).collect();
+
     // A healthy cluster needs none.
     let mut explainer = None;
     choice.into_grid(WORDS, rows, |(topic, partition)| {

@@ -32,6 +32,7 @@ pub(super) fn rights<'s>(shared: &'s Shared, tables: Tables<'s>, caller: &Caller
     if caller.sees_all {
         return Ok(Rights::unlimited());
     }
+
     let settings = &shared.settings;
     let user = if settings.has_sasl() {
         let is_valid = |login: &&Login| {
@@ -52,6 +53,7 @@ pub(super) fn rights<'s>(shared: &'s Shared, tables: Tables<'s>, caller: &Caller
         caller.check_certificate(settings.listener.demands_certificates())?;
         "ANONYMOUS"
     };
+
     Ok(Rights::of(tables, &settings.rules, format!("User:{user}"), caller.address.ip().to_string()))
 }
 

@@ -33,11 +33,13 @@ pub(crate) async fn check_replicas(shared: &Arc<Shared>) {
     if period.is_zero() {
         return;
     }
+
     shared.findings.send_replace(Findings::default());
     let mut check = ReplicaCheck::default();
     let mut connections = BTreeMap::new();
     let mut rounds = interval(period);
     rounds.set_missed_tick_behavior(MissedTickBehavior::Delay);
+
     loop {
         rounds.tick().await;
         let view = shared.member.view();
@@ -56,6 +58,7 @@ pub(crate) async fn check_replicas(shared: &Arc<Shared>) {
         }
         drop(view);
         connections.clear();
+
         let mut answers = BTreeMap::new();
         for (broker, outcome) in requests.join_all().await {
             let (answer, error) = match outcome {
@@ -71,6 +74,7 @@ pub(crate) async fn check_replicas(shared: &Arc<Shared>) {
             }
             answers.insert(broker, answer);
         }
+
         shared.findings.send_replace(check.end_round(&partitions, &answers));
     }
 }
@@ -101,6 +105,7 @@ async fn ask(
         None => connect(&shared, &broker).await?,
     };
     let response = exchange(&mut connection, &request, LIST_OFFSETS_VERSION).await?;
+
     let view = shared.member.view();
     let mut offsets = BTreeMap::new();
     for topic in response.topics {

@@ -95,6 +95,7 @@ impl ReplicaCheck {
         for (&broker, answer) in answers {
             self.brokers.entry(broker).or_default().note(answer);
         }
+
         let before = std::mem::take(&mut self.suspects);
         let mut counts: BTreeMap<i32, usize> = BTreeMap::new();
         for partition in partitions {
@@ -104,6 +105,7 @@ impl ReplicaCheck {
                 Answer::TimedOut | Answer::Failed => None,
             };
             let Some(end) = offset_at(partition.leader) else { continue };
+
             for &follower in &partition.isr {
                 let Some(offset) = offset_at(follower).filter(|&offset| offset < end) else { continue };
                 let unmoved = before.get(&(id, follower)).filter(|(last, _)| *last == offset);
@@ -114,6 +116,7 @@ impl ReplicaCheck {
                 }
             }
         }
+
         let mut stalled: Vec<i32> = counts.keys().copied().collect();
         stalled.sort_by_key(|broker| std::cmp::Reverse(counts[broker]));
         let silent = self.brokers.iter().filter(|(_, attempts)| attempts.has_answered && attempts.failures >= ROUNDS);

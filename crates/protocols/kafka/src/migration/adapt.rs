@@ -32,6 +32,7 @@ fn old_brokers(tables: Tables<'_>) -> Result<Vec<String>, String> {
     // Then the metadata may still be in ZooKeeper alone.
     let has_only_zookeeper = old.is_empty();
     old.retain(|broker| broker.features.iter().any(|range| range.name == METADATA_VERSION && range.max < KAFKA_3_9));
+
     let mut lines = Vec::new();
     for (brokers, what, remedy) in [
         (of_zookeeper, "in ZooKeeper mode", "finish the migration to KRaft"),
@@ -46,6 +47,7 @@ fn old_brokers(tables: Tables<'_>) -> Result<Vec<String>, String> {
                 "brokers {what} are not supported: {ids}. With Kafka's controllers running, {remedy}, and import again. {UNREGISTER}"
             ));
         }
+
         lines.push(format!(
             "WARNING: brokers {what} are not supported, and these are registered but fenced: {ids}. \
              Start them only with Kafka 3.9 or later in KRaft mode. {UNREGISTER}"

@@ -32,6 +32,7 @@ pub(super) fn check(
     // A leader forgets its role in an election that it cannot win. Its folder is then known only as one of all.
     let is_leader = newest.has_led() || newest.leader.is_none() && proven == *voters;
     let is_proven = proven.difference(&retired).count() > voters.len() / 2 || is_leader && newest.cut.is_none();
+
     if let Some(id) = retired.first().filter(|_| !is_proven) {
         let sign = newest.cut.clone();
         let sign = sign.unwrap_or_else(|| format!("{} is not the folder of the active controller", newest.folder));
@@ -67,6 +68,7 @@ pub(super) fn check(
         };
         lines.push(format!("WARNING: acknowledged changes may be missing: {doubt}. {wanted}"));
     }
+
     let written = newest.timestamp.and_then(|time| u64::try_from(time).ok()).map(Duration::from_millis);
     if let Some(age) = written.and_then(|written| now.duration_since(SystemTime::UNIX_EPOCH).ok()?.checked_sub(written))
     {
@@ -75,6 +77,7 @@ pub(super) fn check(
             age.as_secs()
         ));
     }
+
     if let Some(pending) = &newest.pending {
         lines.push(format!(
             "Left out {} records of a transaction that did not end. Kafka's next controller would abort it too",

@@ -113,6 +113,7 @@ impl Folder {
         }
         folder.segments.sort();
         folder.identity = Identity::of(&path.join(".."))?;
+
         let file = path.join("quorum-state");
         if let Some(text) = text_of(&file)? {
             let election: Election =
@@ -120,6 +121,7 @@ impl Folder {
             folder.leader = Some(election.leader_id).filter(|leader| *leader >= 0);
             folder.voters = election.current_voters.iter().flatten().map(|voter| voter.voter_id).collect();
         }
+
         // Behind a version and a count, each line has an epoch and its first offset.
         let file = path.join("leader-epoch-checkpoint");
         let epochs = text_of(&file)?.unwrap_or_default();

@@ -58,6 +58,7 @@ impl<'f> Replica<'f> {
             is_export: false,
             pending: None,
         };
+
         if let Some(snapshot) = &folder.snapshot {
             replica.read_snapshot(snapshot)?;
         }
@@ -66,16 +67,19 @@ impl<'f> Replica<'f> {
         for (start, file) in &folder.segments[first..] {
             replica.read_segment(*start, file)?;
         }
+
         if let Some((reached, file)) = folder.reached.as_ref().filter(|(reached, _)| *reached > replica.end_offset) {
             let end = replica.end_offset;
             let file = file.display();
             replica.cut = Some(format!("the log ends at offset {end}, but {file} shows that it had reached {reached}"));
         }
+
         // Each node that has run has a segment, even if it is empty. An export has none, and knows no election.
         replica.is_export &= folder.segments.is_empty() && folder.leader.is_none();
         if folder.segments.is_empty() && !replica.is_export {
             replica.cut = Some(format!("{folder} has a snapshot, but no segment of the log"));
         }
+
         replica.leader = folder.leader.or(replica.leader);
         Ok(replica)
     }
@@ -116,6 +120,7 @@ impl<'f> Replica<'f> {
         if start > self.end_offset {
             return Err(format!("{}: {}", file.display(), missing(self.end_offset, start)));
         }
+
         let mut next = start;
         let is_cut = batches::for_each(file, |batch| {
             next = end_of(&batch, next)?;
@@ -124,6 +129,7 @@ impl<'f> Replica<'f> {
                 // The snapshot has its records, but not the leader.
                 return if batch.is_control { self.control(&batch, false) } else { Ok(()) };
             }
+
             if batch.base_offset != self.end_offset || batch.epoch < self.epoch {
                 return Err(format!(
                     "offset {} of epoch {} does not follow offset {} of epoch {}: the files do not belong together",
@@ -137,6 +143,7 @@ impl<'f> Replica<'f> {
             self.epoch = batch.epoch;
             self.apply(&batch)
         })?;
+
         self.cut = is_cut.then(|| format!("{} ends within the batch at offset {next}", file.display()));
         Ok(())
     }

@@ -36,6 +36,7 @@ pub(super) fn report(tables: Tables<'_>, quorum: &Quorum, voters: &BTreeSet<i32>
         "The controllers' server.properties are no part of the metadata. Translate them with `conclave config from-kafka`"
             .to_owned(),
     ];
+
     lines.extend(keys(tables));
     lines.extend(nodes(tables, voters));
     lines.extend(dynamic_settings(tables, voters));

@@ -67,6 +67,7 @@ impl Decision<'_, '_> {
         for filter in &request.filters {
             let matching = check_filter(filter).map(|()| self.matching(filter));
             let (code, message) = outcome(&matching);
+
             let mut deleted = Vec::new();
             for entry in matching.into_iter().flatten() {
                 let bytes = size_of::<DeleteAclsMatchingAcl>()
@@ -82,6 +83,7 @@ impl Decision<'_, '_> {
                     self.effects.append(RemoveAccessControlEntryRecord { id: entry.id }.into());
                 }
             }
+
             let result = DeleteAclsFilterResult::default().with_error_code(code).with_error_message(message);
             results.push(result.with_matching_acls(deleted));
         }
@@ -137,6 +139,7 @@ fn check(wanted: &AclCreation, level: i16) -> Result<AccessControlEntryRecord, A
     if !matches!(wanted.permission_type, 2 | 3) {
         return Err(refused("permissionType", wanted.permission_type));
     }
+
     let invalid = |message: String| Err(ApiError::new(ResponseError::InvalidRequest, message));
     if wanted.resource_name.is_empty() {
         return invalid("Resource name should not be empty".to_owned());
@@ -147,6 +150,7 @@ fn check(wanted: &AclCreation, level: i16) -> Result<AccessControlEntryRecord, A
     if !wanted.principal.contains(':') {
         return invalid(format!("Could not parse principal from `{}`: use a form like User:alice", wanted.principal));
     }
+
     if wanted.host.is_empty() {
         return invalid("Host pattern cannot be null or empty".to_owned());
     }
@@ -157,6 +161,7 @@ fn check(wanted: &AclCreation, level: i16) -> Result<AccessControlEntryRecord, A
     if wanted.host.contains('/') && address_range(&wanted.host).is_none() {
         return invalid(format!("Invalid CIDR notation '{}': use a form like 10.0.0.0/8", wanted.host));
     }
+
     Ok(AccessControlEntryRecord {
         id: Uuid::nil(),
         resource_type: wanted.resource_type,

@@ -23,6 +23,7 @@ impl Decision<'_, '_> {
     ) -> Result<AlterPartitionResponse, ApiError> {
         let broker = request.broker_id.0;
         self.broker_in_epoch(broker, request.broker_epoch)?;
+
         let wanted =
             request.topics.iter().flat_map(|topic| topic.partitions.iter().map(|wanted| (topic.topic_id, wanted)));
         let answers = self.each(wanted, |decision, (topic, wanted)| {
@@ -32,6 +33,7 @@ impl Decision<'_, '_> {
                 None if tables.topic_name(topic).is_none() => Err(ResponseError::UnknownTopicId),
                 None => Err(ResponseError::UnknownTopicOrPartition),
             };
+
             let answer = Answer::default().with_partition_index(wanted.partition_index);
             Some(match altered {
                 Err(error) => answer.with_error_code(error.code()),
@@ -43,6 +45,7 @@ impl Decision<'_, '_> {
                     .with_partition_epoch(partition.partition_epoch),
             })
         })?;
+
         let mut answers = answers.into_iter();
         let topics = request.topics.iter().map(|topic| {
             let partitions = answers.by_ref().take(topic.partitions.len()).collect();
@@ -68,6 +71,7 @@ impl Decision<'_, '_> {
         if !members.iter().all(|&(member, epoch)| self.can_be_in_sync(member, epoch)) {
             return Err(ResponseError::IneligibleReplica);
         }
+
         let mut change = Change::new(&self.cluster, &partition).by_topic_rules();
         change.isr = isr;
         change.leader_recovery_state = wanted.leader_recovery_state;
@@ -75,6 +79,7 @@ impl Decision<'_, '_> {
         let has_new_leader = record.leader != SAME_LEADER && record.leader != broker;
         self.effects.append(record.clone().into());
         apply_change(&mut partition, record);
+
         // The end of a reassignment can take the leadership from the leader that asks.
         if has_new_leader { Err(ResponseError::NewLeaderElected) } else { Ok(partition) }
     }

@@ -96,16 +96,19 @@ impl Decision<'_, '_> {
         if *request.cluster_id != *quorum.cluster_id {
             return Err(ResponseError::InconsistentClusterId.into());
         }
+
         if self.cluster.tables.is_being_fenced(id) {
             // The next step finds the ID free.
             self.end_session(id, None)?;
             return Err(self.pause());
         }
+
         let known = self.cluster.brokers().get(&id).cloned();
         let again = known.as_ref().filter(|known| known.incarnation_id == request.incarnation_id);
         if known.is_some() && again.is_none() && self.cluster.tables.session(id).is_some() {
             return Err(ResponseError::DuplicateBrokerRegistration.into());
         }
+
         if request.is_migrating_zk_broker {
             return Err(ResponseError::BrokerIdNotRegistered.into());
         }
@@ -114,6 +117,7 @@ impl Decision<'_, '_> {
         if !has_room_for(self.cluster.brokers().values(), request, self.cluster.rules) {
             return Err(ResponseError::InvalidRegistration.into());
         }
+
         let mut record = registration(request);
         if let Some(again) = again {
             record.broker_epoch = again.broker_epoch;
@@ -135,6 +139,7 @@ impl Decision<'_, '_> {
             };
             self.note_event(id, record.broker_epoch, BrokerChange::Registered(start));
         }
+
         let epoch = record.broker_epoch;
         self.effects.append(record.into());
         self.effects.change_session(SessionChange::Begin(id));
@@ -212,10 +217,12 @@ impl Decision<'_, '_> {
             Some(Session::Stopping(_)) => Next::Stopping,
             _ => Next::Unfenced,
         };
+
         // Invariant: a broker that is not fenced has a session, also between two steps.
         if matches!(session, None | Some(Session::Fencing(_))) {
             self.effects.change_session(SessionChange::Begin(id));
         }
+
         match next {
             Next::Unfenced if self.is_at(Walk::Unfence) => self.unfence(id, offset)?,
             _ if next == present => {}
@@ -247,6 +254,7 @@ impl Decision<'_, '_> {
                 (false, _) => Next::Fenced,
             });
         }
+
         let is_fencing = matches!(session, Some(Session::Fencing(_)));
         Ok(match (session, request.want_fence || is_fencing, request.want_shut_down) {
             (Some(Session::HandingOver), ..) => Next::Stopping,

@@ -20,6 +20,7 @@ impl Decision<'_, '_> {
         }
         let id = request.broker_id.0;
         self.broker_in_epoch(id, request.broker_epoch)?;
+
         let wanted = request.directories.iter().flat_map(|directory| {
             directory.topics.iter().flat_map(move |topic| {
                 topic.partitions.iter().map(move |wanted| (directory.id, topic.topic_id, wanted.partition_index))
@@ -29,6 +30,7 @@ impl Decision<'_, '_> {
             let code = decision.assign(id, topic, index, directory).err().map_or(0, |error| error.code());
             Some(PartitionData::default().with_partition_index(index).with_error_code(code))
         })?;
+
         let mut results = results.into_iter();
         let answers = request.directories.iter().map(|directory| {
             let topics = directory.topics.iter().map(|topic| {

@@ -21,6 +21,7 @@ impl Decision<'_, '_> {
                 return Err(ApiError::new(ResponseError::InvalidRequest, format!("Unknown election type {kind}")));
             }
         };
+
         let Some(topics) = &request.topic_partitions else { return self.elect_all(election) };
         let wanted = topics.iter().flat_map(|topic| topic.partitions.iter().map(|&index| (&topic.topic, index)));
         let results = self.each(wanted, |decision, (topic, index)| {
@@ -31,6 +32,7 @@ impl Decision<'_, '_> {
             });
             Some(result(index, &found.and_then(|found| decision.elect(&found, election))))
         })?;
+
         let mut results = results.into_iter();
         let answers = topics.iter().map(|topic| {
             let results = results.by_ref().take(topic.partitions.len()).collect();
@@ -50,6 +52,7 @@ impl Decision<'_, '_> {
                 let name = decision.cluster.tables.topic_name(partition.topic_id).unwrap_or_default();
                 (partition.topic_id, ReplicaElectionResult::default().with_topic(TopicName(name.into())))
             });
+
             let elected = decision.elect(&partition, election);
             if elected.as_ref().err().is_none_or(|error| error.code != ResponseError::ElectionNotNeeded) {
                 answer.partition_result.push(result(partition.partition_id, &elected));
@@ -58,6 +61,7 @@ impl Decision<'_, '_> {
         });
         open.iter().for_each(|(_, answer)| self.keep(answer));
         walked?;
+
         let mut topics: BTreeMap<TopicName, Vec<PartitionResult>> = BTreeMap::new();
         for part in self.kept::<ReplicaElectionResult>() {
             topics.entry(part.topic).or_default().extend(part.partition_result);

@@ -72,6 +72,7 @@ pub(super) fn begin(
         writer.close_batch();
         return true;
     };
+
     let is_restored = is_from_backup(transaction.state(), quorum.revision);
     if is_restored {
         if !raise_epochs(transaction, &mut quorum) {
@@ -79,11 +80,13 @@ pub(super) fn begin(
         }
         skip_log(transaction, &mut quorum);
     }
+
     let begins_again = is_too_new(Tables(transaction.state()), rules);
     if begins_again {
         // Old brokers cannot read the record of the higher level, so they must begin with a snapshot.
         skip_log(transaction, &mut quorum);
     }
+
     if is_restored || begins_again || quorum.term != context.term || quorum.leader != leader {
         quorum.leader = leader;
         quorum.voters = voters;
@@ -94,6 +97,7 @@ pub(super) fn begin(
         quorum.voters = voters;
         append_voters(transaction, &mut quorum);
     }
+
     if begins_again {
         let features = Tables(transaction.state()).features();
         let mut writer = LogWriter::new(transaction, quorum);
@@ -141,6 +145,7 @@ fn raise_epochs(transaction: &mut Transaction<'_>, quorum: &mut Quorum) -> bool 
         // A backup from the middle of the steps was restored in its turn: brokers may know the epochs that rose before it.
         quorum.raised_to.clear();
     }
+
     let is_last = loop {
         let partitions = Tables(transaction.state()).partitions_behind(&[], &quorum.raised_to, CHUNK);
         let is_last = partitions.len() < CHUNK;
@@ -155,6 +160,7 @@ fn raise_epochs(transaction: &mut Transaction<'_>, quorum: &mut Quorum) -> bool 
             break is_last;
         }
     };
+
     if is_last {
         quorum.raised_to = Vec::new();
         quorum.raised_at = 0;

@@ -35,6 +35,7 @@ impl Decision<'_, '_> {
         let mut levels: BTreeMap<String, i16> = self.cluster.tables.features().into_iter().collect();
         let updates = request.feature_updates.iter();
         levels.extend(updates.map(|update| (update.feature.to_string(), update.max_version_level)));
+
         let mut records = Vec::new();
         if levels.get(ELIGIBLE_REPLICAS).is_some_and(|level| *level > 0)
             && request.feature_updates.iter().any(|update| *update.feature == *ELIGIBLE_REPLICAS)
@@ -47,6 +48,7 @@ impl Decision<'_, '_> {
         if !request.validate_only {
             self.effects.append_all(records);
         }
+
         if self.request().version >= WITHOUT_RESULTS {
             return Ok(UpdateFeaturesResponse::default());
         }
@@ -76,11 +78,13 @@ impl Decision<'_, '_> {
             (_, SAFE_DOWNGRADE | UNSAFE_DOWNGRADE) => false,
             _ => return Err(refused("The controller does not support the given upgrade type.".to_owned())),
         };
+
         if name == KRAFT_VERSION {
             // Tools name it along with the others when they upgrade to a release.
             let cause = format!("The members of the cluster need level {KRAFT_LEVEL}.");
             return if level == KRAFT_LEVEL { Ok(None) } else { Err(refused(cause)) };
         }
+
         self.check_support(name, level).map_err(refused)?;
         let present = self.cluster.tables.feature(name);
         if level < present && is_upgrade {
@@ -92,10 +96,12 @@ impl Decision<'_, '_> {
         if name == METADATA_VERSION && NEW_RECORDS.iter().any(|new| level < *new && *new <= present) {
             return Err(refused("A downgrade of the metadata might delete information.".to_owned()));
         }
+
         let metadata = levels.get(METADATA_VERSION).copied().unwrap_or(0);
         if name == ELIGIBLE_REPLICAS && level > 0 && metadata < ELIGIBLE_REPLICAS_LEVEL {
             return Err(refused(format!("It depends on {METADATA_VERSION} level {ELIGIBLE_REPLICAS_LEVEL}.")));
         }
+
         Ok(Some(FeatureLevelRecord { name: name.to_owned(), level }.into()))
     }
 

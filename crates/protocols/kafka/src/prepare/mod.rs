@@ -165,11 +165,13 @@ impl Kafka {
             Command::Begin { leader, voters, cluster_id, first_users } => {
                 Unfinished::unless(epoch::begin(context, transaction, &self.rules, leader, voters, cluster_id))?;
                 self.begin_sessions(context, transaction);
+
                 // Later, this would bring back users that were deleted on purpose.
                 let tables = Tables(transaction.state());
                 if tables.is_unused() && tables.metadata_version() >= scram::SCRAM_LEVEL {
                     self.write(context, transaction, first_users.into_iter().map(Record::from))?;
                 }
+
                 Decision::run(&self.rules, context, transaction, Request::default(), &[], |decision| {
                     decision.reconcile_moves();
                 })?;

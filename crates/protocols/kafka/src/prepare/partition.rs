@@ -344,6 +344,7 @@ pub(crate) fn apply_change(partition: &mut PartitionRecord, change: PartitionCha
     if change.leader_recovery_state >= 0 {
         partition.leader_recovery_state = change.leader_recovery_state;
     }
+
     let set = |present: &mut Vec<i32>, changed: Option<Vec<i32>>| {
         if let Some(changed) = changed {
             *present = changed;
@@ -356,6 +357,7 @@ pub(crate) fn apply_change(partition: &mut PartitionRecord, change: PartitionCha
     if let Some(directories) = change.directories {
         partition.directories = directories;
     }
+
     // Readers take an empty list and none for the same.
     let tagged = |present: &mut Option<Vec<i32>>, changed: Option<Vec<i32>>| {
         if let Some(changed) = changed {

@@ -77,6 +77,7 @@ pub(super) fn place(
     replicas: usize,
 ) -> Result<Vec<Vec<i32>>, ApiError> {
     Work::add((cluster.brokers().len() + partitions * replicas.min(cluster.brokers().len())) as u64 / BROKERS_PER_COST);
+
     let mut racks: BTreeMap<Option<&str>, Rack> = BTreeMap::new();
     // A broker that stops gets nothing new. Once it has stopped, it is one of the fenced.
     let staying = cluster.brokers().values().filter(|broker| broker.fenced || !broker.in_controlled_shutdown);
@@ -89,6 +90,7 @@ pub(super) fn place(
         ring.brokers.push(broker.broker_id);
     }
     let mut racks: Vec<Rack> = racks.into_values().collect();
+
     let unfenced = racks.iter().map(|rack| rack.unfenced.brokers.len()).sum::<usize>();
     let all = unfenced + racks.iter().map(|rack| rack.fenced.brokers.len()).sum::<usize>();
     let refused = |cause: String| {
@@ -120,11 +122,13 @@ pub(super) fn place(
         );
         return refused(cause);
     }
+
     avoid_full(&mut racks, cluster.full_brokers(), replicas);
     let unfenced = racks.iter().map(|rack| rack.unfenced.brokers.len()).sum::<usize>();
     for ring in racks.iter_mut().flat_map(|rack| [&mut rack.unfenced, &mut rack.fenced]) {
         ring.start = if ring.brokers.is_empty() { 0 } else { random.below(ring.brokers.len()) };
     }
+
     let first = random.below(racks.len());
     let mut placed = Vec::with_capacity(partitions);
     for partition in 0..partitions {
@@ -146,10 +150,12 @@ fn avoid_full(racks: &mut Vec<Rack>, full: &[i32], replicas: usize) {
     if full.is_empty() {
         return;
     }
+
     let full: BTreeSet<i32> = full.iter().copied().collect();
     let places = |limit: usize| racks.iter().map(|rack| rack.unfenced.brokers.len().min(limit)).sum::<usize>();
     // The fewest replicas of a partition that the fullest rack can have.
     let Some(limit) = (1..=replicas).find(|&limit| places(limit) >= replicas) else { return };
+
     let remaining = |rack: &Rack| {
         let all = rack.unfenced.brokers.len();
         let free = rack.unfenced.brokers.iter().filter(|broker| !full.contains(*broker)).count();
@@ -159,6 +165,7 @@ fn avoid_full(racks: &mut Vec<Rack>, full: &[i32], replicas: usize) {
     let counts: Vec<usize> = racks.iter().map(remaining).collect();
     let is_short = counts.iter().map(|&count| count.min(limit)).sum::<usize>() < replicas;
     let has_few_racks = counts.iter().filter(|&&count| count > 0).count() * 2 < places(1);
+
     for (rack, count) in racks.iter_mut().zip(counts) {
         let is_needed = (is_short && count < limit) || (has_few_racks && count == 0);
         if count < rack.unfenced.brokers.len() && !is_needed {

@@ -42,6 +42,7 @@ impl Decision<'_, '_> {
             let altered = if is_repeated { Err(invalid("Ignoring duplicate entity")) } else { self.alter_quota(entry) };
             let (code, message) = outcome(&altered);
             self.effects.append_all(altered.into_iter().flatten());
+
             let entity = entry.entity.iter().map(|part| {
                 EntityData::default()
                     .with_entity_type(part.entity_type.clone())
@@ -50,6 +51,7 @@ impl Decision<'_, '_> {
             let answer = EntryData::default().with_entity(entity.collect());
             answers.push(answer.with_error_code(code).with_error_message(message));
         }
+
         if request.validate_only {
             self.effects.discard_records();
         }
@@ -65,6 +67,7 @@ impl Decision<'_, '_> {
                 "The records of the entity have more than {NAME_BYTES_IN_RECORDS} bytes: name fewer quotas."
             )));
         }
+
         let mut records = Vec::new();
         let mut seen = BTreeSet::new();
         for change in &wanted.ops {
@@ -75,6 +78,7 @@ impl Decision<'_, '_> {
             if !change.remove {
                 check_value(known, &key, change.value)?;
             }
+
             let value = if change.remove { 0.0 } else { change.value };
             let record = ClientQuotaRecord { entity: entity.clone(), key, value, remove: change.remove };
             let present = self.cluster.tables.quota(&quota_key(&record));
@@ -122,6 +126,7 @@ fn known_keys(entity: &[QuotaEntity]) -> Result<&'static [QuotaSpec], ApiError> 
             return Err(invalid(format!("{address} is not a valid IP address.")));
         }
     }
+
     match (entity, entity.iter().any(|part| part.entity_type == "ip")) {
         ([], _) => Err(invalid("Invalid empty client quota entity")),
         (_, false) => Ok(&OF_CLIENTS),

@@ -59,6 +59,7 @@ impl Decision<'_, '_> {
             let message = format!("Unable to find partition {}:{index}.", shown(topic));
             ApiError::new(ResponseError::UnknownTopicOrPartition, message)
         })?;
+
         match &wanted.replicas {
             None => self.cancel(&partition),
             Some(replicas) => {
@@ -73,6 +74,7 @@ impl Decision<'_, '_> {
                     );
                     return Err(ApiError::new(ResponseError::InvalidReplicationFactor, message));
                 }
+
                 let change = self.move_to(&partition, replicas);
                 if tables.move_of(&partition).is_some() {
                     self.effects.give_up_move(partition);
@@ -87,6 +89,7 @@ impl Decision<'_, '_> {
             let left: BTreeSet<i32> = all.iter().copied().filter(|broker| !others.contains(broker)).collect();
             left.into_iter().collect()
         };
+
         let mut change = Change::new(&self.cluster, partition);
         // The client has not started a move of Conclave, so its reassignment begins at the replicas from before that move.
         if let Some(moving) = self.cluster.tables.move_of(partition).filter(|moving| moving.can_be_cancelled(partition))
@@ -95,6 +98,7 @@ impl Decision<'_, '_> {
             change.adding = Vec::new();
             change.removing = Vec::new();
         }
+
         let removing = without(&change.replicas, &target);
         let adding = without(&target, &change.replicas);
         change.replicas = target;
@@ -145,6 +149,7 @@ impl Decision<'_, '_> {
                 .with_removing_replicas(brokers(partition.removing_replicas));
             OngoingTopicReassignment::default().with_name(name).with_partitions(vec![ongoing])
         };
+
         let mut answers: Vec<OngoingTopicReassignment> = if let Some(topics) = &request.topics {
             let wanted =
                 topics.iter().flat_map(|topic| topic.partition_indexes.iter().map(|&index| (&topic.name, index)));
@@ -160,6 +165,7 @@ impl Decision<'_, '_> {
             })?;
             self.kept()
         };
+
         answers.dedup_by(|next, topic| {
             let is_same = next.name == topic.name;
             if is_same {

@@ -36,6 +36,7 @@ impl Decision<'_, '_> {
             let twice = || Err(ApiError::new(ResponseError::DuplicateResource, message));
             altered.entry(name.clone()).and_modify(|change| *change = twice()).or_insert(change);
         }
+
         let mut results = Vec::new();
         for (name, change) in altered {
             let message = "SCRAM needs metadata.version 3.5-IV2 or later: upgrade it with kafka-features";

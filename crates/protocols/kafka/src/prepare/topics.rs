@@ -46,6 +46,7 @@ impl Decision<'_, '_> {
         if !request.validate_only {
             self.expect_records(partitions + records.sum::<usize>());
         }
+
         let may_create_all = self.is_allowed_on_cluster(Operation::Create);
         let topics = distinct(&request.topics, |topic| &topic.name);
         let answers = self.each(topics, |decision, (topic, is_repeated)| {
@@ -62,10 +63,12 @@ impl Decision<'_, '_> {
             if request.validate_only {
                 decision.effects.discard_records();
             }
+
             let (code, message) = outcome(&created);
             let answer = created.unwrap_or_default();
             Some(answer.with_name(topic.name.clone()).with_error_code(code).with_error_message(message))
         })?;
+
         Ok(CreateTopicsResponse::default()
             .with_topics(answers)
             .with_throttle_time_ms(self.mutations.throttle_milliseconds()))
@@ -90,8 +93,10 @@ impl Decision<'_, '_> {
         });
         let name = topic.name.to_string();
         let configs = self.configs_of_new_topic(&name, settings.collect())?;
+
         let partitions = self.new_partitions(topic)?;
         self.mutations.spend(partitions.len())?;
+
         let topic_id = super::random::uuid(&mut self.random);
         let replicas = i16::try_from(partitions[0].replicas.len()).unwrap_or(i16::MAX);
         let answer = CreatableTopicResult::default()
@@ -104,6 +109,7 @@ impl Decision<'_, '_> {
             let error = ResponseError::TopicAuthorizationFailed.code();
             CreatableTopicResult::default().with_topic_id(topic_id).with_topic_config_error_code(error)
         };
+
         self.effects.append(TopicRecord { name, topic_id }.into());
         self.effects.append_all(configs);
         self.effects
@@ -183,6 +189,7 @@ impl Decision<'_, '_> {
         if brokers.is_empty() {
             return refused("The manual partition assignment includes an empty replica list.".to_owned());
         }
+
         for (place, broker) in brokers.iter().enumerate() {
             let Some(registered) = self.cluster.brokers().get(broker) else {
                 return refused(format!(
@@ -200,6 +207,7 @@ impl Decision<'_, '_> {
                 ));
             }
         }
+
         match replicas {
             Some(replicas) if replicas != brokers.len() => refused(format!(
                 "The manual partition assignment includes a partition with {} replica(s), but other partitions have \
@@ -222,6 +230,7 @@ impl Decision<'_, '_> {
                 present.map_or(0, |present| (i64::from(topic.count) - present as i64).max(0))
             }))?;
         }
+
         let answers = self.each(distinct(&request.topics, |topic| &topic.name), |decision, (topic, is_repeated)| {
             let created = if is_repeated {
                 Err(ApiError::new(ResponseError::InvalidRequest, "Duplicate topic name."))
@@ -230,6 +239,7 @@ impl Decision<'_, '_> {
             } else {
                 Err(ResponseError::TopicAuthorizationFailed.into())
             };
+
             let (code, message) = outcome(&created);
             if !request.validate_only {
                 decision.effects.append_all(created.into_iter().flatten().map(Record::from));
@@ -237,6 +247,7 @@ impl Decision<'_, '_> {
             let answer = CreatePartitionsTopicResult::default().with_name(topic.name.clone());
             Some(answer.with_error_code(code).with_error_message(message))
         })?;
+
         Ok(CreatePartitionsResponse::default()
             .with_results(answers)
             .with_throttle_time_ms(self.mutations.throttle_milliseconds()))
@@ -256,6 +267,7 @@ impl Decision<'_, '_> {
         })?;
         // The topic may have been created or replaced since the first step.
         self.check_partitions([additional as i64].into_iter())?;
+
         let first = tables.partition(topic_id, 0).expect("a topic has at least one partition");
         // A move of Conclave adds a replica for a while, which no client asked for.
         let replicas = first.replicas.len() - usize::from(tables.move_of(&first).is_some());
@@ -276,6 +288,7 @@ impl Decision<'_, '_> {
                 (assigned.collect::<Result<_, _>>()?, ResponseError::InvalidReplicaAssignment)
             }
         };
+
         let partitions = self.partitions_on(present, placed, error)?;
         self.mutations.spend(additional)?;
         Ok(partitions.into_iter().map(|partition| PartitionRecord { topic_id, ..partition }).collect())
@@ -296,6 +309,7 @@ impl Decision<'_, '_> {
             let error = if is_known { ResponseError::TopicDeletionDisabled } else { ResponseError::InvalidRequest };
             return Err(ApiError::new(error, "Topic deletion is disabled."));
         }
+
         // Old clients send names alone.
         let by_name = request.topic_names.iter().map(|name| (Some(name.clone()), Uuid::nil()));
         let wanted: Vec<(Option<TopicName>, Uuid)> =
@@ -305,6 +319,7 @@ impl Decision<'_, '_> {
             *counts.entry((name.as_ref().map(|name| &*name.0), *id)).or_default() += 1;
         }
         let count = |name: Option<&str>, id: Uuid| counts.get(&(name, id)).copied().unwrap_or(0);
+
         let mut answered = BTreeSet::new();
         let distinct = wanted.iter().filter(|wanted| answered.insert(*wanted));
         let answers = self.each(distinct, |decision, (name, id)| {
@@ -318,6 +333,7 @@ impl Decision<'_, '_> {
                 (Some(name), true) => decision.deletable_by_name(name),
                 (None, false) => decision.deletable_by_id(*id),
             };
+
             let found = match found {
                 Ok((_, id)) if name.is_some() && count(None, id) > 0 => {
                     refused("The provided topic name maps to an ID that was already supplied.")
@@ -329,6 +345,7 @@ impl Decision<'_, '_> {
                 }
                 refused => refused,
             };
+
             let (code, message) = outcome(&found);
             let answer = DeletableTopicResult::default().with_error_code(code).with_error_message(message);
             Some(match found {
@@ -340,6 +357,7 @@ impl Decision<'_, '_> {
                 Err(_) => answer.with_name(name.clone()).with_topic_id(*id),
             })
         })?;
+
         Ok(DeleteTopicsResponse::default()
             .with_responses(answers)
             .with_throttle_time_ms(self.mutations.throttle_milliseconds()))

@@ -47,10 +47,12 @@ pub(crate) struct Batch {
 pub(crate) fn encode_batch(batch: &Batch) -> Vec<u8> {
     assert!(!batch.records.is_empty(), "a batch holds at least one record");
     let count = i32::try_from(batch.records.len()).expect("a request makes fewer than 2^31 records");
+
     let mut out = vec![0; HEADER_BYTES];
     for (index, record) in batch.records.iter().enumerate() {
         write_record(&mut out, index, record);
     }
+
     let mut header = Vec::with_capacity(HEADER_BYTES);
     batch.base_offset.write(&mut header, 0);
     i32::try_from(out.len() - PREFIX_BYTES)
@@ -69,6 +71,7 @@ pub(crate) fn encode_batch(batch: &Batch) -> Vec<u8> {
     (-1i32).write(&mut header, 0);
     count.write(&mut header, 0);
     out[..HEADER_BYTES].copy_from_slice(&header);
+
     let checksum = crc32c::crc32c(&out[CHECKSUM_AT + 4..]);
     out[CHECKSUM_AT..CHECKSUM_AT + 4].copy_from_slice(&checksum.to_be_bytes());
     out
@@ -101,6 +104,7 @@ pub(crate) fn decode_batch(input: &mut &[u8]) -> Result<Batch, Malformed> {
     if magic != MAGIC || checksum != crc32c::crc32c(&whole[CHECKSUM_AT + 4..PREFIX_BYTES + length]) {
         return Err(Malformed);
     }
+
     let attributes = i16::read(body, 0)?;
     let last = i32::read(body, 0)?;
     let timestamp = i64::read(body, 0)?;
@@ -109,6 +113,7 @@ pub(crate) fn decode_batch(input: &mut &[u8]) -> Result<Batch, Malformed> {
     if attributes & COMPRESSION != 0 || count < 1 || last != count - 1 {
         return Err(Malformed);
     }
+
     let mut records = Vec::new();
     for index in 0..count {
         records.push(read_record(body, i64::from(index))?);

@@ -25,15 +25,18 @@ pub(super) async fn begin(member: &Handle, principal: &str, host: &str, frame: &
         AlterPartitionReassignments | ElectLeaders => Kind::Write,
         _ => return Audit::default(),
     };
+
     let mut audit = Audit::of(kind, member);
     if !audit.is_on() {
         return audit;
     }
+
     // A broker forwards the requests of its clients.
     if member.meter().is_some_and(|meter| host.parse::<IpAddr>() != Ok(meter.address.ip())) {
         audit = audit.address(&host);
     }
     let audit = audit.user(principal).operation(&format!("{:?}", frame.key));
+
     let frame = frame.clone();
     let describe = move || {
         if is_dry_run(&frame) {

@@ -36,6 +36,7 @@ async fn serve_until_closed(shared: &Arc<Shared>, connection: Connection, shutdo
     let meter = Arc::clone(&connection.meter);
     let Some(mut caller) = ClientInfo::new(shared, &connection) else { return Ok(()) };
     let mut transport = Transport::new(connection, caller.member.share().clone(), shared.settings.receive_timeout);
+
     if let Some(users) = &shared.auth.users {
         // The first broker may be one of the first users, which come with the log.
         if !shared.auth.first_users.is_empty() && shared.quorum().is_none() {
@@ -52,6 +53,7 @@ async fn serve_until_closed(shared: &Arc<Shared>, connection: Connection, shutdo
         caller.principal = format!("User:{user}");
     }
     meter.note_user(&caller.principal);
+
     let member = caller.member.clone();
     while member.may_serve_next_request() {
         let received = tokio::select! {
@@ -60,6 +62,7 @@ async fn serve_until_closed(shared: &Arc<Shared>, connection: Connection, shutdo
         };
         let Some(Received { key, bytes, mut held }) = received else { return Ok(()) };
         meter.count_requests(1);
+
         let answered = {
             let answered = async {
                 held.acquire_permit(&shared.pools, key, bytes.len()).await;
@@ -83,6 +86,7 @@ async fn serve_until_closed(shared: &Arc<Shared>, connection: Connection, shutdo
                 transport.connection().watch_during(answered, &member).await
             }
         };
+
         let Some((header, body)) = answered else { return Ok(()) };
         held.keep_answer(header.len() + body.len());
         transport.send(bytes::Buf::chain(header, body)).await?;

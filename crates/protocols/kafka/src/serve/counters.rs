@@ -76,9 +76,11 @@ impl LogReader {
             self.recovering.clear();
         }
         self.next_offset = batch.last_offset() + 1;
+
         if std::mem::replace(&mut self.epoch, batch.epoch()) != batch.epoch() {
             shared.counters().new_controllers += 1;
         }
+
         let decoded = decode_batch(&mut &batch.bytes[..]).ok().filter(|batch| !batch.is_control);
         for record in decoded.into_iter().flat_map(|batch| batch.records) {
             match Record::decode(&record.value) {

@@ -36,10 +36,12 @@ pub(super) async fn bootstrap_log(shared: &Shared) {
 pub(super) async fn lead(shared: &Arc<Shared>) {
     wait_for_log(shared).await;
     shared.contacts().take_over(Instant::now());
+
     let mut status = shared.member.status_changes();
     let mut told = Vec::new();
     let mut failure = String::new();
     let mut leading = None;
+
     let mut log_check = interval(LOG_CHECK);
     log_check.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut chores = interval(shared.settings.rebalance_interval);
@@ -47,6 +49,7 @@ pub(super) async fn lead(shared: &Arc<Shared>) {
     // Preferred leaders wait for a whole interval: brokers still look for this controller, and would learn of them late.
     chores.reset();
     shared.unfinished.notify_one();
+
     loop {
         let voters = voters(shared);
         let leader = shared.controller_id(shared.member.status().id);
@@ -63,6 +66,7 @@ pub(super) async fn lead(shared: &Arc<Shared>) {
                 sleep(PAUSE).await;
                 continue;
             }
+
             told = voters;
             if shared.quorum().is_some_and(|quorum| !quorum.has_access_index) {
                 shared.unfinished.notify_one();
@@ -75,6 +79,7 @@ pub(super) async fn lead(shared: &Arc<Shared>) {
                 leading = Some(ActiveGuard::new(shared));
             }
         }
+
         note_followers(shared);
         let command = tokio::select! {
             changed = status.changed() => match changed {
@@ -85,6 +90,7 @@ pub(super) async fn lead(shared: &Arc<Shared>) {
             _ = chores.tick() => Some(Command::Tick),
             () = shared.unfinished.notified() => Some(Command::Resume),
         };
+
         if let Some(command) = command
             && work(shared, &command).await
         {

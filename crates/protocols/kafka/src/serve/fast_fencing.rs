@@ -152,6 +152,7 @@ async fn await_successors(shared: &Shared, broker: i32, lost_at: Instant) -> boo
     let began = Instant::now();
     let session = Tables(&shared.member.view()).session(broker);
     shared.end_fetches.notify_waiters();
+
     let mut searched = None;
     let mut at_risk = None;
     let mut is_late = false;
@@ -161,6 +162,7 @@ async fn await_successors(shared: &Shared, broker: i32, lost_at: Instant) -> boo
         if !has_session || !*shared.active.borrow() || shared.detector.is_connected(&broker) {
             return false;
         }
+
         let mut alive = shared.contacts().heard_since(lost_at);
         alive.retain(|other| shared.detector.is_connected(other));
         if searched.as_ref() != Some(&alive) {
@@ -171,6 +173,7 @@ async fn await_successors(shared: &Shared, broker: i32, lost_at: Instant) -> boo
             let Ok(found) = spawn_blocking(search).await else { return false };
             at_risk = found;
         }
+
         let Some(partition) = &at_risk else { return true };
         if !is_late && began.elapsed() >= SUCCESSOR_TIME {
             is_late = true;
@@ -188,11 +191,13 @@ async fn fence(shared: &Shared, broker: i32, evidence: &Evidence) {
     if !await_successors(shared, broker, now.checked_sub(evidence.elapsed).unwrap_or(now)).await {
         return;
     }
+
     let known = Tables(&shared.member.view()).broker(broker).filter(|known| !known.fenced);
     // In this order: a new process is unfenced only by a heartbeat, and then it has a connection.
     let Some(epoch) = known.map(|known| known.broker_epoch).filter(|_| !shared.detector.is_connected(&broker)) else {
         return;
     };
+
     shared.fence_causes.note(broker, epoch, Cause::Gone);
     let fenced = shared.submit(&Command::Fence { broker, epoch, evidence: evidence.to_string() }).await;
     let milliseconds = (evidence.elapsed + now.elapsed()).as_millis();

@@ -46,6 +46,7 @@ pub(super) async fn fetch(shared: &Shared, request: &FetchRequest, held: &mut Re
         bootstrap_log(shared).await;
     }
     let quorum = shared.quorum();
+
     if let (Some(named), Some(quorum)) = (&request.cluster_id, &quorum)
         && **named != *quorum.cluster_id
     {
@@ -53,6 +54,7 @@ pub(super) async fn fetch(shared: &Shared, request: &FetchRequest, held: &mut Re
     }
     let [topic] = &request.topics[..] else { return refused(ResponseError::InvalidRequest) };
     let [partition] = &topic.partitions[..] else { return refused(ResponseError::InvalidRequest) };
+
     let (data, quorum) = if topic.topic_id == METADATA_TOPIC_ID && partition.partition == 0 {
         read(shared, request, partition, held).await
     } else {
@@ -60,6 +62,7 @@ pub(super) async fn fetch(shared: &Shared, request: &FetchRequest, held: &mut Re
         (unknown.with_high_watermark(-1), quorum)
     };
     let data = data.with_partition_index(partition.partition);
+
     let leader = quorum.as_ref().and_then(|quorum| shared.leader_of(quorum));
     // NOT_LEADER_OR_FOLLOWER without a newer epoch keeps a broker here. It takes this error as a lost connection, and asks the others.
     let is_dead_end = leader.is_none()
@@ -85,6 +88,7 @@ async fn read(
     let broker = broker_of(request);
     let epoch = partition.current_leader_epoch;
     shared.contacts().fetched(Tables(&shared.member.view()), broker, epoch, Instant::now());
+
     let wait = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0)).min(LONGEST_WAIT);
     let mut deadline = tokio::time::Instant::now() + wait;
     let mut active = shared.active.subscribe();
@@ -92,11 +96,13 @@ async fn read(
     loop {
         // Set before each look, because the watch may have lost its place.
         mailbox.watch(LOG, Interest::Prefix(Bytes::new()), 0);
+
         let view = shared.member.view();
         let tables = Tables(&view);
         let Some(quorum) = tables.quorum() else {
             return (refusal(ResponseError::NotLeaderOrFollower, -1, 0), None);
         };
+
         let leader = shared.leader_of(&quorum).map_or(-1, |leader| leader.id);
         let error = match partition.current_leader_epoch {
             _ if !shared.is_active() => Some(ResponseError::NotLeaderOrFollower),
@@ -107,6 +113,7 @@ async fn read(
         if let Some(error) = error {
             return (refusal(error, leader, quorum.epoch), Some(quorum));
         }
+
         let answer = PartitionData::default()
             .with_high_watermark(quorum.end_offset)
             .with_log_start_offset(quorum.start_offset)
@@ -128,6 +135,7 @@ async fn read(
                     }
                     continue;
                 }
+
                 // The records are copied here, and again into the encoded answer.
                 held.make_room(2 * batches.iter().map(Bytes::len).sum::<usize>()).await;
                 answer.with_records(Some(batches.concat().into()))
@@ -203,6 +211,7 @@ fn note(shared: &Shared, request: &FetchRequest, partition: &FetchPartition, quo
     if Tables(&shared.member.view()).broker(broker).is_none() {
         return;
     }
+
     let view = shared.member.view();
     let now = Instant::now();
     if shared.contacts().awaits_heartbeat(Tables(&view), broker, now)
@@ -210,6 +219,7 @@ fn note(shared: &Shared, request: &FetchRequest, partition: &FetchPartition, quo
     {
         shared.member.touch(session);
     }
+
     let mut observers = shared.observers();
     let before = observers.get(&broker);
     let last_caught_up =

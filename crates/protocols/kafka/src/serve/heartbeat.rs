@@ -26,12 +26,14 @@ pub(super) async fn heartbeat(
     if is_allowed && *shared.active.borrow() {
         renew(shared, request);
     }
+
     // The leader refuses a principal without the right, and reports that for the log.
     let known =
         (is_allowed && shared.is_active()).then(|| heartbeat_answer(Tables(&shared.member.view()), request)).flatten();
     if let Some(answer) = known {
         return encode(&answer, frame.version).ok_or(ResponseError::UnsupportedVersion);
     }
+
     let read_offset = if request.want_shut_down { read_offset(shared, request.broker_id.0) } else { i64::MIN };
     note_fence_request(shared, request);
     let (answer, _) = decide(shared, sender, frame, read_offset, RequestOptions::default()).await?;

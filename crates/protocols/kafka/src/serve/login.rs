@@ -83,6 +83,7 @@ impl Login<'_> {
                 Some(ApiKey::SaslAuthenticate) => Some(credentials::Login::begin(Some(self.meter), None, None).await),
                 _ => None,
             };
+
             // The request is read as a broker's: a tool's request ends the connection here.
             request.held.acquire_permit(&self.shared.pools, None, request.bytes.len()).await;
             let next = match parse_request(self.shared, self.meter, request.bytes, client).await {
@@ -91,6 +92,7 @@ impl Login<'_> {
                 None => None,
             };
             drop(request.held);
+
             match next {
                 Some(Next::Answer(answer)) => transport.send(answer).await?,
                 Some(Next::Proven(user, answer)) => {

@@ -68,15 +68,18 @@ impl OpenedFrontEnd for Service {
         let Service { ports, options, settings, auth, balance } = *self;
         let listeners = listen_on(ports)?;
         let shared = Arc::new(Shared::new(member.connection(PROTOCOL), settings, auth, balance));
+
         let pages = pages(&shared, cluster_id(&shared.settings, &member.status().ensemble));
         let active = shared.active.subscribe();
         let browser = Arc::new(KafkaBrowser(Arc::clone(&shared)));
         let view = KafkaView { shared: Arc::clone(&shared), active, browser };
+
         let connected = Arc::clone(&shared);
         let stopping = shutdown.clone();
         let served = serve_connections(Incoming::new(listeners, options), shutdown, move |connection| {
             connection::serve(Arc::clone(&connected), connection, stopping.clone())
         });
+
         let work = async move {
             let leading = while_leading(&shared.member, PROTOCOL_NAME, || async {
                 tokio::join!(
@@ -95,6 +98,7 @@ impl OpenedFrontEnd for Service {
                 () = shared.witnesses.run(Arc::clone(&shared)) => {}
             }
         };
+
         Ok(Serving { pages, ..Serving::new(work, Arc::new(view)) })
     }
 }

@@ -88,6 +88,7 @@ pub(super) fn describe_quorum(
     let Some(quorum) = shared.quorum().filter(|_| shared.is_active()) else {
         return failed(ResponseError::NotController);
     };
+
     let topics = request.topics.iter().map(|topic| {
         let partitions = topic.partitions.iter().map(|partition| {
             let data = if **topic.topic_name == *METADATA_TOPIC && partition.partition_index == 0 {
@@ -100,6 +101,7 @@ pub(super) fn describe_quorum(
         TopicData::default().with_topic_name(topic.topic_name.clone()).with_partitions(partitions.collect())
     });
     let response = DescribeQuorumResponse::default().with_topics(topics.collect());
+
     if version < 2 {
         return response;
     }
@@ -122,6 +124,7 @@ fn replicas(shared: &Shared, quorum: &Quorum, version: i16) -> PartitionData {
         i64::try_from(elapsed.as_millis()).unwrap_or(i64::MAX)
     };
     let ago = |time: std::time::Instant| unix(now.checked_sub(time.elapsed()).unwrap_or(now));
+
     note_followers(shared);
     let followers = shared.followers().clone();
     let voters = quorum.voters.iter().map(|voter| {
@@ -141,6 +144,7 @@ fn replicas(shared: &Shared, quorum: &Quorum, version: i16) -> PartitionData {
                 .with_last_caught_up_timestamp(follower.reached.map_or(-1, |reached| ago(reached.time)))
         }
     });
+
     let observers = shared.observers();
     let observers = observers.iter().map(|(&broker, observer)| {
         let state = ReplicaState::default()
@@ -150,6 +154,7 @@ fn replicas(shared: &Shared, quorum: &Quorum, version: i16) -> PartitionData {
             .with_last_caught_up_timestamp(observer.last_caught_up.map_or(-1, ago));
         if version >= 2 { state.with_replica_directory_id(observer.directory) } else { state }
     });
+
     PartitionData::default()
         .with_leader_id(BrokerId(quorum.leader))
         .with_leader_epoch(quorum.epoch)

@@ -61,6 +61,7 @@ fn cause(tables: Tables<'_>, rules: &Rules, request: &BrokerRegistrationRequest,
                     .is_some_and(|range| range.min_supported_version <= *level && *level <= range.max_supported_version)
             });
             let feature = unsupported.map_or_else(String::new, |(name, level)| format!(" {name} {level}"));
+
             let is_new = tables.brokers().is_empty() && tables.topics().is_empty();
             let mut ranges = request.features.iter();
             let is_3_9 =

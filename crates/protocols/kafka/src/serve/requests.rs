@@ -131,6 +131,7 @@ pub(super) async fn answer(
         caller.member.count_refusal();
         return refusal(frame, ResponseError::ClusterAuthorizationFailed);
     }
+
     match frame.key {
         ApiKey::ApiVersions => encode(&api_versions(shared, version), version),
         ApiKey::Fetch => {
@@ -179,6 +180,7 @@ pub(super) async fn answer(
                 ApiKey::AlterPartition => decide_in_parts(shared, &sender, frame).await,
                 _ => decide_within_quota(shared, sender, frame, false).await,
             };
+
             if answered.is_err() {
                 caller.member.count_refusal();
             }
@@ -295,6 +297,7 @@ async fn decide_within_quota(
         let options = RequestOptions { is_forwarded, ..RequestOptions::default() };
         return Ok(decide(shared, &sender, frame, i64::MIN, options).await?.0);
     };
+
     // A broker makes an old client wait for the throttle time. Nothing does that for a client of this port.
     let is_strict = frame.version >= strict_since || !is_forwarded;
     let quota = Quota::find(Tables(&shared.member.view()), &shared.settings, &sender.principal, &frame.client_id);
@@ -302,6 +305,7 @@ async fn decide_within_quota(
         Some(quota) => Some((quota, Arc::clone(&shared.buckets).lock_owned().await)),
         None => None,
     };
+
     let shared = Arc::clone(shared);
     let frame = frame.clone();
     // A task of its own: a client that leaves before the answer still pays, and its deletions are logged.
@@ -334,6 +338,7 @@ pub(super) async fn decide(
     if !shared.is_active() {
         return Err(ResponseError::NotController);
     }
+
     if frame.key == ApiKey::DescribeQuorum {
         let answer = if has_right(shared, principal, host, Operation::Describe) {
             describe_quorum(shared, &body(frame), frame.version)
@@ -343,6 +348,7 @@ pub(super) async fn decide(
         };
         return Ok((encode(&answer, frame.version).ok_or(ResponseError::UnsupportedVersion)?, Report::default()));
     }
+
     let command = Command::Request {
         principal: principal.to_owned(),
         host: host.to_owned(),
@@ -352,6 +358,7 @@ pub(super) async fn decide(
         read_offset,
         options: RequestOptions { wants_report: true, ..options },
     };
+
     let min_in_sync = cluster_min_in_sync(Tables(&shared.member.view()));
     let line = super::audit::begin(member, principal, host, frame).await;
     let heartbeat = (frame.key == ApiKey::BrokerHeartbeat).then(|| PendingHeartbeat::new(shared));
@@ -360,6 +367,7 @@ pub(super) async fn decide(
     if let Some(heartbeat) = heartbeat {
         heartbeat.end(decided.as_ref().err());
     }
+
     if let Err(SubmitError::Failed(Failure::NotApplied(reason @ (Reason::OverQuota { .. } | Reason::NoSpace { .. })))) =
         &decided
         && let Some(answer) =
@@ -368,6 +376,7 @@ pub(super) async fn decide(
         warn!(key = ?frame.key, principal, host, "request refused: {reason}");
         return Ok((answer, Report::default()));
     }
+
     let (answer, report) = decided.map_err(|error| {
         let code = code_of(&error);
         if code == ResponseError::NotController {
@@ -377,6 +386,7 @@ pub(super) async fn decide(
         }
         code
     })?;
+
     log_report(shared, member, principal, host, frame.key, &report);
     match frame.key {
         ApiKey::BrokerRegistration => explain_refusal(shared, member, host, &body(frame), &answer, frame.version),
@@ -470,6 +480,7 @@ async fn forwarded(shared: &Arc<Shared>, member: &Handle, envelope: &EnvelopeReq
             return refused(ResponseError::UnsupportedVersion);
         }
     };
+
     if !frame.is_forwardable {
         return refused(ResponseError::InvalidRequest);
     }
@@ -479,6 +490,7 @@ async fn forwarded(shared: &Arc<Shared>, member: &Handle, envelope: &EnvelopeReq
         );
         return refused(ResponseError::PrincipalDeserializationFailure);
     };
+
     match decide_within_quota(shared, RequestContext { member: member.clone(), principal, host }, &frame, true).await {
         Ok(answer) => EnvelopeResponse::default().with_response_data(Some(frame.answer(&answer))),
         Err(error) => refused(error),

@@ -76,6 +76,7 @@ pub(super) fn fetch_snapshot(shared: &Shared, request: &FetchSnapshotRequest, ve
     }
     let [topic] = &request.topics[..] else { return refused(ResponseError::InvalidRequest) };
     let [asked] = &topic.partitions[..] else { return refused(ResponseError::InvalidRequest) };
+
     let leader = shared.leader_of(&quorum);
     let most_bytes = usize::try_from(request.max_bytes).unwrap_or(0).min(ANSWER_BYTES);
     let answer = if **topic.name != *METADATA_TOPIC || asked.partition != 0 {
@@ -90,6 +91,7 @@ pub(super) fn fetch_snapshot(shared: &Shared, request: &FetchSnapshotRequest, ve
         shared.contacts().fetched(Tables(&shared.member.view()), request.replica_id.0, quorum.epoch, Instant::now());
         piece(&shared.snapshots, asked, most_bytes)
     };
+
     let current = LeaderIdAndEpoch::default()
         .with_leader_id(leader.map_or(-1, |leader| leader.id).into())
         .with_leader_epoch(quorum.epoch);

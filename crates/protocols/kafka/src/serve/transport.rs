@@ -55,6 +55,7 @@ impl Transport {
         if self.is_closed().await? {
             return Ok(None);
         }
+
         let client = self.client;
         let time_limit = self.time_limit;
         let head = async {
@@ -64,6 +65,7 @@ impl Transport {
             Ok((length, if has_key { Some(self.socket.read_i16().await?) } else { None }))
         };
         let (length, number) = within(time_limit, client, "request", head).await?;
+
         let key = number.and_then(|number| ApiKey::try_from(number).ok());
         let (limit, most) = limit_of(key);
         if length > most {
@@ -74,6 +76,7 @@ impl Transport {
             warn!(%client, "connection closed: request of {length} bytes, {limit} = {most}{hint}");
             return Ok(None);
         }
+
         let held = RequestMemory::reserve(&self.share, length).await;
         let mut bytes = Vec::with_capacity(length);
         bytes.extend(number.iter().flat_map(|number| number.to_be_bytes()));
@@ -87,6 +90,7 @@ impl Transport {
             Ok(())
         };
         let received = within(time_limit, client, "request", rest).await;
+
         // Without a known key, the bytes may be those of a port scanner.
         if key.is_some() {
             self.note_timeout(&received);

@@ -24,6 +24,7 @@ pub(super) fn log_for_epoch(shared: &Shared) {
         ),
         _ => {}
     }
+
     match cluster_min_in_sync(tables) {
         Some(value) if value < rules.min_in_sync => warn!(
             "kafka.min_in_sync_replicas = {} does not apply: the cluster-wide min.insync.replicas is {value}. Change it by `{SET_MIN_IN_SYNC}`",

@@ -27,6 +27,7 @@ impl Listener {
                 .get(name)
                 .ok_or_else(|| format!("{file}: {name} is missing: use the server.properties of a KRaft controller"))
         };
+
         let roles = needed("process.roles")?;
         if !items(&roles.value).any(|role| role == "controller") {
             return Err(format!(
@@ -34,6 +35,7 @@ impl Listener {
                 roles.shown()
             ));
         }
+
         let names = needed("controller.listener.names")?;
         let name = items(&names.value).next().unwrap_or_default().to_uppercase();
         let listeners = needed("listeners")?;
@@ -44,6 +46,7 @@ impl Listener {
         };
         let bound = address("listeners")?
             .ok_or_else(|| format!("{}: the listener of {} is missing", listeners.shown(), names.shown()))?;
+
         let protocol = match settings.get("listener.security.protocol.map") {
             Some(map) => entry(&map.value, ":", &name)
                 .map(str::to_uppercase)
@@ -52,6 +55,7 @@ impl Listener {
             None if PROTOCOLS.contains(&&*name) => name.clone(),
             None => PROTOCOLS[0].to_owned(),
         };
+
         let advertised = address("advertised.listeners")?;
         Ok(Listener {
             name,

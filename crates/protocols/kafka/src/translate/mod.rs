@@ -56,12 +56,14 @@ pub(crate) fn translate(arguments: &Arguments, schema: &dyn Schema) -> Result<St
     let all = source::read(&arguments.file)?;
     let listener = Listener::of(&all, &arguments.file.display().to_string())?;
     let settings = source::for_listener(&all, &listener.name);
+
     let mut document = Document::new(schema, &settings);
     "kafka".clone_into(&mut document.ensemble);
     "/var/lib/conclave".clone_into(&mut document.data);
     if let Err(problem) = quorum::translate(&settings, &listener, arguments, &mut document) {
         document.problems.push(problem);
     }
+
     security::authorizer(&settings, &mut document);
     security::peers(&listener, &mut document);
     if listener.has_tls {
@@ -74,7 +76,9 @@ pub(crate) fn translate(arguments: &Arguments, schema: &dyn Schema) -> Result<St
             Err(problem) => document.problems.push(problem),
         }
     }
+
     from_table(&settings, &listener, &mut document);
+
     let text = document.finish()?;
     users.iter().try_for_each(users::UsersFile::write)?;
     Ok(text)
@@ -114,9 +118,11 @@ fn from_table(settings: &SourceSettings, listener: &Listener, document: &mut Doc
         // Without the value, which may be a secret.
         document.remarks.push(format!("{}: {ignored}", setting.named()));
     }
+
     if !group_limits.is_empty() {
         document.put("kafka.group_limits", &group_limits.join(","));
     }
+
     if let Some(names) = settings.get("controller.listener.names").filter(|names| items(&names.value).count() > 1) {
         document.remark(names, &format!("members have only the listener {}", listener.name));
     }
@@ -140,6 +146,7 @@ fn single(name: &str, translation: keys::Translation, setting: &SourceSetting, d
             .problems
             .push(format!("{}: config providers are not supported: write the value itself", setting.named()));
     }
+
     match translation {
         Count(key) | Time(key, _) | Limit(key) => {
             let Some(number) = number(setting, document) else { return };

@@ -42,9 +42,11 @@ pub(super) fn translate(
     let (list, controllers) = controllers(settings, arguments)?;
     let own = own_place(&controllers, node_id, listener, arguments.host.as_deref())
         .map_err(|why| format!("{}: {why}", list.shown()))?;
+
     let directories = ["metadata.log.dir", "log.dirs", "log.dir"].into_iter().find_map(|name| settings.value(name));
     let directory = directories.and_then(|list| items(list).next()).map(Path::new);
     cluster_id(directory, node_id, arguments, document)?;
+
     let voters = directory.map(|directory| voters_in(&directory.join(METADATA_FOLDER))).unwrap_or_default();
     if voters.is_empty() && controllers[own].id.is_none() {
         document.remark(&list, &format!("each of these becomes a member. Is a voter missing? {USE_VOTERS}"));
@@ -52,6 +54,7 @@ pub(super) fn translate(
         // Members with different lists would be different ensembles, each with a copy of the metadata.
         return Err(format!("{}: the metadata log has the voters {voters:?}. {USE_VOTERS}", list.shown()));
     }
+
     for (id, Controller { address, .. }) in (1..).zip(&controllers) {
         let is_taken = |peer: &Address| {
             let mut taken =
@@ -65,9 +68,11 @@ pub(super) fn translate(
         let clients = [(PROTOCOL_NAME, address.clone())].into();
         document.members.push(ListedMember { id, name: format!("m{id}"), peer, clients });
     }
+
     document.member = document.members[own].name.clone();
     document.remark(node, "members have other controller IDs: kafka.first_controller_id plus their own ID");
     listen(listener, own, document);
+
     if settings.value("process.roles").is_some_and(|roles| items(roles).any(|role| role == "broker")) {
         document.remarks.push(format!(
             "This node is broker and controller, and the member replaces only the controller. Before the broker starts again, set \
@@ -88,6 +93,7 @@ fn controllers(settings: &SourceSettings, arguments: &Arguments) -> Result<(Sour
         let file = arguments.file.display();
         format!("{file}: controller.quorum.voters and controller.quorum.bootstrap.servers are missing. {USE_VOTERS}")
     })?;
+
     let read = |item: &str| {
         let (id, address) = match item.split_once('@') {
             Some((id, address)) if has_ids => (Some(id.trim().parse().ok()?), address),
@@ -101,6 +107,7 @@ fn controllers(settings: &SourceSettings, arguments: &Arguments) -> Result<(Sour
     let mut all =
         items(&list.value).map(|item| read(item).ok_or_else(|| wrong(item))).collect::<Result<Vec<_>, _>>()?;
     all.sort();
+
     let addresses: BTreeSet<_> = all.iter().map(|controller| &controller.address).collect();
     if addresses.len() < all.len() || all.windows(2).any(|pair| has_ids && pair[0].id == pair[1].id) {
         return Err(format!("{}: an ID or an address is listed twice", list.shown()));

@@ -68,6 +68,7 @@ pub(super) fn encryption(
     if let Some(password) = settings.get("ssl.key.password") {
         document.remarks.push(format!("{}: save the key in {key} without a password", password.named()));
     }
+
     let Some(setting) = settings.get("ssl.client.auth") else { return };
     let own = format!("{LISTENER}{}.ssl.client.auth", listener.name.to_lowercase());
     if listener.has_sasl && all.get(&own).is_none() {
@@ -79,6 +80,7 @@ pub(super) fn encryption(
         "required" => {}
         _ => return document.refuse(setting, "must be required, requested or none"),
     }
+
     let authorities = pem(settings, "truststore", &["certificates"], document).unwrap_or_else(|| {
         document.remarks.push(format!("ssl.truststore.location is not set: {SYSTEM_AUTHORITIES}"));
         system_authorities()

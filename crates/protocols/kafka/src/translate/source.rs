@@ -41,9 +41,11 @@ pub(super) fn read(path: &Path) -> Result<SourceSettings, String> {
     let all = properties::read(&shown, &text);
     let literal = properties::read(&shown, &as_latin_1(&text)).into_iter();
     let literal: BTreeMap<_, _> = literal.map(|(setting, _)| (setting.named(), setting.value)).collect();
+
     // An empty value takes back all earlier ones.
     let emptied = all.iter().enumerate().filter(|(_, (setting, _))| setting.value.is_empty());
     let emptied: BTreeMap<_, _> = emptied.map(|(at, (empty, _))| (empty.name.clone(), at)).collect();
+
     let mut settings = SourceSettings::default();
     for (at, (mut setting, is_read_so)) in all.into_iter().enumerate() {
         let lower = setting.name.to_lowercase();
@@ -57,6 +59,7 @@ pub(super) fn read(path: &Path) -> Result<SourceSettings, String> {
                 setting.named()
             ));
         }
+
         if LITERAL.contains(&plain_name(&lower)) {
             let ignored =
                 || format!("{}: Kafka ignores this line. Remove the invisible characters from it", setting.named());
@@ -65,6 +68,7 @@ pub(super) fn read(path: &Path) -> Result<SourceSettings, String> {
         if emptied.get(&setting.name).is_some_and(|last| *last > at) {
             continue;
         }
+
         let name = setting.name.clone();
         // A part of a key or a password on a line of its own looks like a name, and names become comments.
         let is_name = |sign: char| sign.is_ascii_lowercase() || sign.is_ascii_digit() || "._-".contains(sign);

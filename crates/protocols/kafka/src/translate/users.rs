@@ -46,12 +46,14 @@ pub(super) fn translate(
             }
         });
     };
+
     let path = std::path::absolute(wanted).map_err(|error| format!("--users-file {}: {error}", wanted.display()))?;
     document.put("kafka.sasl_users", &path.display().to_string());
     if settings.value("sasl.enabled.mechanisms").is_some_and(|names| names.contains("SCRAM")) {
         let both = "users in kafka.sasl_users log in by SCRAM too, with the password in that file and not the one in the metadata";
         document.remarks.push(both.to_owned());
     }
+
     if path.exists() {
         document.remarks.push(format!("{} exists and is used as it is", path.display()));
         return Ok(None);
@@ -70,6 +72,7 @@ fn lines(jaas: &str) -> Result<String, String> {
     }
     let tokens =
         tokens(jaas).ok_or("cannot read the line: a quote is open, or it has a comment or an unusual escape")?;
+
     let mut users = BTreeMap::new();
     for option in tokens.windows(3) {
         if let [Token::Word(name), Token::Equals, Token::Word(password)] = option
@@ -78,6 +81,7 @@ fn lines(jaas: &str) -> Result<String, String> {
             users.insert(name, password);
         }
     }
+
     let mut text = String::new();
     for (name, password) in users {
         match (written(name).filter(|_| !name.contains(':')), written(password)) {

@@ -41,6 +41,7 @@ pub(crate) fn split(body: &Bytes, version: i16, part_bytes: usize) -> Result<Vec
     if body.len() <= part_bytes {
         return Ok(vec![body.clone()]);
     }
+
     let input = &mut &body[..];
     let head = take(input, REQUEST_HEAD_BYTES)?;
     let mut parts = Vec::new();
@@ -51,6 +52,7 @@ pub(crate) fn split(body: &Bytes, version: i16, part_bytes: usize) -> Result<Vec
         topics.write_behind(head, &mut part);
         parts.push(part.into());
     };
+
     for _ in 0..length(input)? {
         let topic_id = take(input, TOPIC_ID_BYTES)?;
         for left in (0..length(input)?).rev() {
@@ -67,6 +69,7 @@ pub(crate) fn split(body: &Bytes, version: i16, part_bytes: usize) -> Result<Vec
         }
         skip_tags(input)?;
     }
+
     skip_tags(input)?;
     close(&mut topics);
     if input.is_empty() { Ok(parts) } else { Err(Malformed) }

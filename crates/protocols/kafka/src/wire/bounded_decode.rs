@@ -152,10 +152,12 @@ impl Buf for CheckingBuffer {
             self.number = 0;
             self.bits = 0;
         }
+
         let byte = self.bytes.try_get_u8()?;
         self.remaining = self.bytes.remaining();
         self.number |= u64::from(byte & 0x7f) << self.bits;
         self.bits += 7;
+
         if byte & 0x80 == 0 || self.bits == 35 {
             let number = self.number;
             let bits = self.bits;

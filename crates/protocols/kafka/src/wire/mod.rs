@@ -60,6 +60,7 @@ impl Frame {
         };
         let key = i16::from_be_bytes([key_high, key_low]);
         let version = i16::from_be_bytes([version_high, version_low]);
+
         let Some(api) = Api::find(key, version) else {
             let correlation_id = bytes.get(4..8).map(|mut id| id.get_i32());
             return Err(match correlation_id.filter(|_| key == ApiKey::ApiVersions as i16) {
@@ -67,6 +68,7 @@ impl Frame {
                 None => FrameError::Unsupported { key, version },
             });
         };
+
         let header: RequestHeader = bounded_decode::decode_front(&mut bytes, api.key.request_header_version(version))
             .map_err(FrameError::Invalid)?;
         api.check(&bytes, version).map_err(FrameError::Invalid)?;

@@ -49,11 +49,13 @@ pub(crate) async fn create_administrator(
                 .to_owned(),
         ));
     }
+
     let login = Login::begin(caller.member.meter().map(AsRef::as_ref), caller.forwarded(), None).await;
     if shared.auth.first_password.as_ref().is_some_and(|first| !is_equal(first.as_bytes(), password.as_bytes())) {
         login.fail(Some(ADMINISTRATOR)).await;
         return Err(Error::Denied("wrong password: use the one in nacos.admin_password_file".to_owned()));
     }
+
     let password =
         if password.trim().is_empty() { URL_SAFE_NO_PAD.encode(&secret()?[..18]) } else { password.to_owned() };
     let secrets = secrets(shared, &password).await?;

@@ -172,6 +172,7 @@ fn check_rights(shared: &Shared, caller: &Caller, action: Action, resource: Reso
     let Some(user) = caller.user.as_deref() else {
         return Err(denied("user not found! Log in with a user name and a password"));
     };
+
     let view = shared.member.view();
     if permissions::allows(&view, user, action, resource) {
         let Some(other) = permissions::forbidden_spelling(&view, user, action, resource) else { return Ok(()) };
@@ -259,6 +260,7 @@ async fn check_password(
     let user = rows::user(&view, name);
     // A login that waits must not keep an old state.
     drop(view);
+
     let login = credentials::Login::begin(
         caller.member.meter().map(Arc::as_ref),
         caller.forwarded(),
@@ -267,6 +269,7 @@ async fn check_password(
     .await;
     let hash = user.as_ref().map(|user| user.secrets.password_hash.as_str());
     let is_correct = shared.auth.passwords.matches(password, hash).await?;
+
     match user {
         Some(user) if is_correct => {
             login.succeed(name);
@@ -286,10 +289,12 @@ async fn user_of_token(shared: &Shared, caller: &Caller, text: &str) -> Result<S
             tracing::warn!(client = %caller.address, ?user, "token refused: {cause}. The client may stay locked out until it restarts");
         }
     };
+
     let Some(token) = Token::read(text) else {
         note(&shared.auth.other_tokens, "", "it is no token of a member or of Nacos");
         return Err(denied(INVALID));
     };
+
     // The old servers accept each token with their signature, whatever has issued it. So do the members.
     let is_shared = shared.auth.previous_key(now_milliseconds()).is_some_and(|key| key.has_signed(&token))
         && !is_namesake(shared, &token);
@@ -298,6 +303,7 @@ async fn user_of_token(shared: &Shared, caller: &Caller, text: &str) -> Result<S
         // Boxed, so that the future of each request stays small.
         None => (&shared.auth.foreign_tokens, Box::pin(foreign_flaw(shared, caller, &token)).await?),
     };
+
     let user = token.claims.user.clone();
     if let Some(cause) = cause {
         note(refusals, &user, cause);

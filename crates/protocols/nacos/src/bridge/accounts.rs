@@ -180,10 +180,12 @@ fn account_changes(state: &State, mut found: convert::Accounts, findings: &mut F
     // Without the administrator, authentication would end.
     let lacks_administrator = !found.users.contains_key(ADMINISTRATOR) && missing.remove(&user_key(ADMINISTRATOR));
     let successor = if lacks_administrator { successor(state, &found, findings) } else { None };
+
     if !is_finishing(state) {
         let locked = lock_after_mass_loss(state, |name| found.users.contains_key(name), findings);
         found.users.extend(locked);
     }
+
     for (name, user) in &mut found.users {
         // As in Nacos, tokens outlast a new password.
         if let Some(present) = accounts::user(state, name) {
@@ -200,6 +202,7 @@ fn account_changes(state: &State, mut found: convert::Accounts, findings: &mut F
             !is_own
         });
     }
+
     // An earlier import leaves this row without a mark.
     missing.extend(state.get(ACCOUNTS, OTHER_ADMINISTRATOR).map(|_| OTHER_ADMINISTRATOR.to_vec()));
     let mut rows = found.rows();
@@ -207,6 +210,7 @@ fn account_changes(state: &State, mut found: convert::Accounts, findings: &mut F
         !missing.remove(key) || state.get(ACCOUNTS, key).is_none_or(|present| present.value() != row.as_slice())
     });
     rows.extend(successor.map(|user| (user_key(ADMINISTRATOR), user.encode_to_vec())));
+
     let removals = missing.into_iter().map(|key| PutAccount { key, row: None });
     removals.chain(rows.into_iter().map(|(key, row)| PutAccount { key, row: Some(row) })).collect()
 }

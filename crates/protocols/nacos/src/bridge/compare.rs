@@ -80,10 +80,12 @@ impl Comparison {
                 self.own.len()
             ),
         ];
+
         let differences = self.differences.iter().map(|(subject, how)| format!("differs: {subject:?}: {how}"));
         let refusals = self.findings.refusals().map(|line| format!("left out: {line}"));
         let notes = self.findings.notes.iter().map(|note| format!("note: {note}"));
         let own = self.own.iter().map(|subject| format!("only at the members: {subject:?}"));
+
         let mut bytes = 0;
         let mut omitted = 0;
         for line in differences.chain(refusals).chain(notes).chain(own) {
@@ -125,11 +127,13 @@ async fn find_obstacle(
     if !has_moved() {
         return Ok(Some(STILL_REGISTERED));
     }
+
     let mut comparison = Comparison::default();
     let ids = namespaces::compare(run, &mut comparison).await?;
     configs::compare(run, &ids, &mut comparison).await?;
     services::compare(run, &ids, &mut comparison).await?;
     accounts::compare(run, &mut comparison).await?;
+
     // The comparison takes its time, and a configuration may have changed behind it.
     let ids = namespaces::ids(run, &run.patient.namespaces().await?);
     let mut late = configs::unequal(run, &ids).await?;
@@ -142,12 +146,14 @@ async fn find_obstacle(
         keep_refusal(&mut comparison.findings, &key.subject(), outcome)?;
         comparison.differences.append(&mut again.differences);
     }
+
     for findings in run.lock_health().iter().filter_map(|health| health.refusals.as_ref()) {
         comparison.add_refusals(findings);
     }
     if comparison.findings.has(RefusalKind::ServerError) && !is_last_attempt {
         return Ok(Some(DIFFERENT));
     }
+
     let lines = comparison.lines(LINES_BYTES.min(WriteLimits::of(run.shared.member.limits()).room_bytes() / 2));
     run.change(Change::Compared(Compared { time_milliseconds: 0, lines })).await?;
     Ok(if has_moved() { comparison.obstacle(skips_refused) } else { Some(STILL_REGISTERED) })

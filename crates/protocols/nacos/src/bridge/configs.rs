@@ -156,6 +156,7 @@ pub(super) async fn compare(
     let mut unlisted = keys(&run.shared.member.view());
     let namespaces = with_used(namespaces, &copied);
     comparison.findings.notes.extend(run.patient.strays(&namespaces).await?);
+
     for namespace in &namespaces {
         let listed = run.patient.configs(namespace, true).await;
         let Some(listed) = keep_illegal(&mut comparison.findings, namespace, listed)? else {
@@ -163,6 +164,7 @@ pub(super) async fn compare(
             continue;
         };
         comparison.count("configurations", listed.len());
+
         let mut jobs: Vec<Job<'_, Comparison>> = Vec::new();
         for listed in listed {
             let key = ConfigKey::new(namespace, &listed.group, &listed.data_id);
@@ -179,6 +181,7 @@ pub(super) async fn compare(
         }
         comparison.merge(together(jobs).await?);
     }
+
     let are_kept = is_mass_loss(unlisted.intersection(&copied).count(), copied.len());
     for key in &unlisted {
         if copied.contains(key) && !are_kept {

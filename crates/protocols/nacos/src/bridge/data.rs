@@ -29,6 +29,7 @@ pub(super) async fn run(run: &Arc<Run>) {
     for number in 0.. {
         run.yield_to_instances().await;
         let started = Instant::now();
+
         let finishing = bridge::bridge(&run.shared.member.view()).and_then(|row| row.finishing);
         let turn = (is_copied && finishing.is_none()).then_some(number);
         let mut round = Round { run, turn, findings: Findings::default() };
@@ -37,12 +38,14 @@ pub(super) async fn run(run: &Arc<Run>) {
         is_copied |= outcome.is_ok();
         let rests = turn.is_some() && outcome.is_ok();
         run.note(Side::Data, outcome);
+
         if let Some(skips_refused) = finishing {
             attempts += 1;
             if compare::finish(run, &mut watch, skips_refused, attempts >= ATTEMPTS).await {
                 attempts = 0;
             }
         }
+
         let next = Instant::now() + (started.elapsed() * REST_FACTOR).clamp(REST_MIN, REST_MAX);
         pause(super::PAUSE).await;
         while rests && Instant::now() < next && !run.is_finishing() {

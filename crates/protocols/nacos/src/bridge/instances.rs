@@ -164,11 +164,13 @@ async fn list(
     known.extend(created_namespaces(&view));
     let is_copied = bridge::report(&view).is_some_and(|report| report.is_copied);
     drop(view);
+
     let mut required: BTreeSet<String> = run.bridge.old.namespaces.iter().cloned().chain([String::new()]).collect();
     // The old servers count all configurations for this list. Instances must flow without their database too.
     if !is_copied {
         required.extend(run.quick.namespaces().await?.iter().map(|namespace| stored_id(&namespace.id).to_owned()));
     }
+
     let mut jobs = Vec::new();
     for namespace in &known | &required {
         let run = Arc::clone(run);
@@ -185,6 +187,7 @@ async fn list(
     }
     let (lists, outcome) = concurrently(jobs).await;
     outcome?;
+
     let mut namespaces = BTreeSet::new();
     let mut listings = BTreeMap::new();
     for (namespace, listed) in lists {
@@ -214,16 +217,19 @@ impl Rounds {
         let list_time = now(run);
         let is_recovering = list_time < self.recovery_end;
         let (namespaces, mut listings) = list(run, &mut findings).await?;
+
         let listed: BTreeSet<ServiceName> = listings.keys().cloned().collect();
         for (name, _) in registry::services(&run.shared.member.view(), None, None) {
             let is_answered = namespaces.contains(stored_id(&name.namespace));
             listings.entry(name).or_insert(if is_answered { Listing::Absent } else { Listing::Name });
         }
         self.services.retain(|name, followed| listings.contains_key(name) || followed.writes.pending().is_some());
+
         let swept = if is_recovering { None } else { self.sweep(list_time, &listed) };
         let open = self.permits.take().filter(|permits| !permits.is_closed());
         let permits = open.unwrap_or_else(|| Arc::new(Semaphore::new(CONCURRENT)));
         self.permits = Some(Arc::clone(&permits));
+
         let mut jobs = Vec::new();
         for (name, listing) in listings {
             let run = Arc::clone(run);
@@ -243,18 +249,21 @@ impl Rounds {
                 Ok::<_, Failure>((name, followed, found))
             });
         }
+
         let (results, outcome) = concurrently(jobs).await;
         for (name, followed, found) in results {
             findings.refused.extend(found.refused);
             self.services.insert(name, followed);
         }
         outcome?;
+
         if awaits_writes(run) {
             self.collect(run, true).await;
         }
         for (name, followed) in &self.services {
             followed.report(name, &mut findings)?;
         }
+
         if !is_recovering {
             services::remove_deleted(run, &namespaces, &listed, &mut findings).await?;
         }
@@ -311,10 +320,12 @@ impl Followed {
                 Some(Overview { instances: run.quick.hosts(name).await?, ..Overview::default() })
             }
         };
+
         let is_due = self.note_overview(&shared.member.view(), name, overview.as_ref(), turn);
         if is_due {
             self.examine(run, name, turn).await?;
         }
+
         let Overview { mut instances, is_nacos, .. } = overview.unwrap_or_default();
         // No application can register under a name that the old servers refuse, so these instances hold up no move.
         if self.refusal.as_ref().is_some_and(|refusal| refusal.kind == RefusalKind::IllegalName) {
@@ -330,6 +341,7 @@ impl Followed {
                 old.push(Old { instance, is_ephemeral: kind.unwrap_or(!is_persistent) });
             }
         }
+
         check_leader(run)?;
         self.plan.is_nacos = is_nacos;
         let before = self.plan.clone();
@@ -338,6 +350,7 @@ impl Followed {
             Some(pending) => self.plan.step_at_members(turn.list_time, &present, &old, pending),
             None => self.plan.step(turn.list_time, &present, &old),
         };
+
         let subject = convert::service_subject(name);
         if let Some(instances) = steps.copies {
             let publish = Publish {
@@ -350,6 +363,7 @@ impl Followed {
             };
             keep_refusal(findings, &subject, run.change_registry(publish.into()).await)?;
         }
+
         findings.refused.extend(self.refusal.clone().map(|cause| (subject, cause)));
         Ok(self.writes.pending().is_none().then_some(Batch { requests: steps.requests, old, before }))
     }

@@ -107,9 +107,11 @@ pub(crate) async fn run(shared: Arc<Shared>) {
         let bridge = rows::bridge(&shared.member.view()).filter(|_| status.leader == Some(status.id))?;
         Some(((status.term, bridge.session, bridge.generation), bridge))
     };
+
     loop {
         tokio::time::sleep(if rows::bridge(&shared.member.view()).is_some() { TAKEOVER_PAUSE } else { PAUSE }).await;
         let Some((begun, bridge)) = duty() else { continue };
+
         let is_over = async {
             while duty().is_some_and(|(present, _)| present == begun) {
                 // The copies stay while the old servers are silent.
@@ -121,6 +123,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
             () = lead(&shared, &bridge) => {}
             () = is_over => {}
         }
+
         // A round may have opened the session again after the end.
         if rows::bridge(&shared.member.view()).is_none_or(|present| present.session != bridge.session) {
             end_copies(&shared, &bridge).await;
@@ -234,6 +237,7 @@ impl Run {
         if failure.is_none() && health[Side::Instances as usize].refusals.is_none() {
             return None;
         }
+
         let is_copied = earlier.is_copied || health.iter().all(|health| health.refusals.is_some());
         let refusals: BTreeSet<String> =
             health.iter().filter_map(|health| health.refusals.as_ref()).flat_map(Findings::refusals).collect();
@@ -241,9 +245,11 @@ impl Run {
         let refusals = refusals.into_iter().take(NAMED_REFUSALS);
         let refusals = refusals.map(|line| format!("{line:.1000}")).collect();
         drop(health);
+
         let services = old_services(&self.shared.member.view(), &self.bridge);
         let old_count = services.len() as u64;
         let old_services = services.iter().take(NAMED_SERVICES).map(service_subject).collect();
+
         let time_milliseconds = earlier.time_milliseconds;
         let examined_milliseconds =
             self.examined_milliseconds.load(Ordering::Relaxed).max(earlier.examined_milliseconds);

@@ -37,6 +37,7 @@ pub(super) async fn copy(run: &Run, listed: Vec<Namespace>, findings: &mut Findi
             keep_refusal(findings, &subject, put(run, namespace).await)?;
         }
     }
+
     let view = run.shared.member.view();
     missing.retain(|id| view.get(NAMESPACES, id).is_some());
     drop(view);
@@ -46,6 +47,7 @@ pub(super) async fn copy(run: &Run, listed: Vec<Namespace>, findings: &mut Findi
         findings.refuse("namespaces".to_owned(), cause);
         return Ok(());
     }
+
     if !missing.is_empty() {
         accounts::check_database(run).await?;
     }

@@ -103,6 +103,7 @@ async fn show(State(shared): State<Arc<Shared>>) -> Answer {
         compared: bridge::compared(&view).unwrap_or_default(),
         ..Standing::default()
     };
+
     let Some((bridge, report)) = bridge::bridge(&view).zip(bridge::report(&view)) else { return Ok(Json(limits)) };
     Ok(Json(Standing {
         is_copied: report.is_copied,

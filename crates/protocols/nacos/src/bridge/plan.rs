@@ -223,6 +223,7 @@ impl Plan {
     pub(super) fn step(&mut self, now: u64, here: &Here, old: &[Old]) -> Steps {
         let has_paused = now - std::mem::replace(&mut self.last_time, now) > PAUSE_MILLISECONDS;
         self.sent.retain(|_, sent| !has_paused || !matches!(sent, Sent::Registered(_)));
+
         let mut places: BTreeMap<Endpoint, Place<'_>> =
             self.sent.keys().map(|key| (key.clone(), Place::default())).collect();
         for own in &here.own {
@@ -233,6 +234,7 @@ impl Plan {
             let place = places.entry(endpoint(&row.instance)).or_default();
             *(if row.is_copy_of(&self.ensemble) { &mut place.copy } else { &mut place.foreign }) = Some(row);
         }
+
         let is_copied = |row: &Old| {
             here.copies.iter().any(|(copy, is_superseded)| !is_superseded && copy.address == row.instance.address)
         };
@@ -250,6 +252,7 @@ impl Plan {
             self.sent.extend(sent.map(|sent| (key, sent)));
             requests.extend(request);
         }
+
         self.note_loss(now, here, old);
         Steps { copies: self.copies(now, here, old), requests }
     }
@@ -342,16 +345,19 @@ impl Plan {
         let kept =
             here.copies.iter().filter(|(copy, is_superseded)| !is_superseded && self.awaited.contains(&copy.address));
         wanted.extend(kept.map(|(copy, _)| copy.clone()));
+
         // A disabled copy would hide the registration of a client that has moved.
         wanted.retain(|copy| copy.enabled || !here.own.iter().any(|(own, _)| own.address == copy.address));
         wanted.sort_by_key(|instance| (instance.address.clone(), !instance.enabled, !instance.healthy));
         wanted.dedup_by(|next, kept| next.address == kept.address);
+
         let would_be_empty = !wanted.iter().any(is_serving) && !here.own.iter().any(takes_calls);
         if !would_be_empty || !here.copies.iter().any(|(copy, is_superseded)| is_serving(copy) && !is_superseded) {
             self.empty_since = None;
         } else if now - *self.empty_since.get_or_insert(now) < LINGER_MILLISECONDS {
             return None;
         }
+
         let present = here.copies.iter().map(|(copy, is_superseded)| (&copy.address, copy.healthy, *is_superseded));
         let is_listed = present.eq(wanted.iter().map(|instance| (&instance.address, instance.healthy, false)));
         // An operator's values hide the other values of a copy, so those are compared with the last step.
@@ -384,6 +390,7 @@ impl Plan {
         {
             return (None, None);
         }
+
         let copy = marked(instance, *life, &self.ensemble);
         let phase = u64::from(self.phase);
         let known = match before {
@@ -394,6 +401,7 @@ impl Plan {
             }
             _ => None,
         };
+
         let is_known = known.is_some();
         let mut kept = known.unwrap_or_else(|| Kept::new(copy.clone(), now));
         let verb = if is_known { self.tend(now, &mut kept, place) } else { Some(Verb::Register) };
@@ -413,6 +421,7 @@ impl Plan {
         let is_missing = !is_taken && place.copy.is_none_or(|row| !row.instance.enabled);
         kept.missing_since = is_missing.then_some(kept.missing_since.unwrap_or(now));
         let age = now - kept.time;
+
         let Some(row) = place.copy else {
             let is_yielding =
                 self.is_nacos && is_taken && kept.listed_time.is_some_and(|time| now - time < YIELD_MILLISECONDS);
@@ -420,6 +429,7 @@ impl Plan {
             let pause = if is_lasting { SETTLE_MILLISECONDS } else { REPEAT_MILLISECONDS };
             return (!is_yielding && age >= pause).then_some(Verb::Register);
         };
+
         kept.listed_time = Some(now);
         if age >= SETTLE_MILLISECONDS {
             // A server that has just restarted makes an instance of a beat, which lacks most metadata.
@@ -432,6 +442,7 @@ impl Plan {
                 return Some(Verb::Unmark);
             }
         }
+
         let is_rare = self.is_nacos && row.instance.healthy && row.has_timeouts();
         let due = if is_rare { kept.next_rare_beat } else { kept.next_beat };
         (kept.copy.is_ephemeral && now >= due).then_some(Verb::Beat)

@@ -83,6 +83,7 @@ pub(super) async fn copy(run: &Run, name: &ServiceName, found: Found, is_recover
     let member = &run.shared.member;
     let wanted = Wanted::of(&member.view(), name, found, &run.shared.settings, &mut Findings::default())?;
     let changes = wanted.changes(&member.view(), name);
+
     if is_recovering
         && changes
             .iter()
@@ -90,6 +91,7 @@ pub(super) async fn copy(run: &Run, name: &ServiceName, found: Found, is_recover
     {
         return Ok(false);
     }
+
     if !wanted.actions.is_empty() {
         run.mark(SERVICES, &name.key(), true).await?;
     }
@@ -157,6 +159,7 @@ fn of_deleted_services(
             deleted.extend((!changes.is_empty()).then_some((name, changes)));
         }
     }
+
     if is_mass_loss(deleted.len(), copied) {
         let cause = format!(
             "the old servers lack {} of {copied} services, which stay: delete them at the members",
@@ -236,6 +239,7 @@ pub(super) async fn compare(
     let (namespaces, listed) = list(run, namespaces, &mut comparison.findings).await?;
     comparison.count("services", listed.len());
     comparison.count("instances", 0);
+
     for name in &listed {
         let subject = service_subject(name);
         if let Some(found) = keep_refusal(&mut comparison.findings, &subject, read(&run.patient, name).await)?.flatten()
@@ -244,10 +248,12 @@ pub(super) async fn compare(
             keep_refusal(&mut comparison.findings, &subject, outcome)?;
         }
     }
+
     let view = run.shared.member.view();
     for (name, _) in of_deleted_services(&view, &namespaces, &listed, &mut comparison.findings) {
         comparison.differs(&service_subject(&name), "the old servers have deleted it");
     }
+
     for (name, service) in registry::services(&view, None, None) {
         // The members delete any other service soon.
         if !listed.contains(&name) && (service.configured || registry::publication_count(&view, &name) > 0) {
@@ -261,6 +267,7 @@ fn compare_service(run: &Run, name: &ServiceName, found: Found, comparison: &mut
     let view = run.shared.member.view();
     let old: BTreeSet<Endpoint> = found.1.iter().map(|host| (host.ip.clone(), u32::from(host.port))).collect();
     comparison.count("instances", old.len());
+
     let wanted = Wanted::of(&view, name, found, &run.shared.settings, &mut comparison.findings)?;
     let subject = service_subject(name);
     // The members have refused this service, and its instances are left out with it.
@@ -270,11 +277,13 @@ fn compare_service(run: &Run, name: &ServiceName, found: Found, comparison: &mut
         comparison.differs(&subject, "the members have no such service of its kind");
         return Ok(());
     }
+
     let present: BTreeSet<Endpoint> =
         registry::publications(&view, name).iter().map(|listed| endpoint(&listed.instance)).collect();
     for (ip, port) in old.difference(&present) {
         comparison.differs(&instance_subject(name, ip, *port), "the members lack it");
     }
+
     let of_instance = |address: &Address| instance_subject(name, &address.ip, address.port);
     for own in here(run, &view, name).own {
         if takes_calls(&own) && !old.contains(&endpoint(&own.0)) {
@@ -283,6 +292,7 @@ fn compare_service(run: &Run, name: &ServiceName, found: Found, comparison: &mut
             comparison.only_here(&of_instance(&own.0.address));
         }
     }
+
     let overridden = overridden(&view, name);
     for action in wanted.changes(&view, name) {
         match action {
@@ -315,6 +325,7 @@ fn service_changes(state: &State, name: &ServiceName, wanted: Vec<Action>) -> Ve
     let present = registry::service(state, name);
     let mut listed = registry::publications(state, name);
     listed.retain(|listed| listed.publisher == Publisher::Persistent);
+
     let mut changes = Vec::new();
     for action in wanted {
         match (action, &present) {
@@ -337,6 +348,7 @@ fn service_changes(state: &State, name: &ServiceName, wanted: Vec<Action>) -> Ve
             (action, _) => changes.push(action),
         }
     }
+
     let gone = listed.into_iter().filter(|listed| listed.client == CLIENT).map(|listed| listed.instance.address);
     changes.extend(gone.map(|address| Deregister { service: name.clone(), address, client: CLIENT.to_owned() }.into()));
     changes

@@ -117,12 +117,14 @@ impl Watch {
         let used = configs::with_used(&BTreeSet::new(), &missing);
         let is_heard = self.hear();
         self.items.retain(|key, _| namespaces.contains(&key.namespace));
+
         for (place, namespace) in namespaces.iter().enumerate() {
             let count = counts.get(namespace).copied();
             // Without a count, the empty namespaces take turns. The others are listed together, so that a mass loss shows.
             let takes_turns = count.is_none() && !used.contains(namespace);
             let rounds = if takes_turns { namespaces.len().div_ceil(UNCOUNTED) } else { LIST_ROUNDS };
             let is_due = round.turn.is_none_or(|turn| (turn + place).is_multiple_of(rounds));
+
             let listed = if !is_heard {
                 run.patient.configs(namespace, round.turn.is_none()).await
             } else if is_due || !(takes_turns || self.has_all(namespace, count)) {
@@ -130,6 +132,7 @@ impl Watch {
             } else {
                 continue;
             };
+
             match keep_illegal(&mut round.findings, namespace, listed)? {
                 Some(listed) => self.note_list(namespace, listed, |key| {
                     present_md5(run, key)
@@ -138,10 +141,12 @@ impl Watch {
                 None => missing.retain(|key| key.namespace != *namespace),
             }
         }
+
         if let Some(turn) = round.turn {
             self.probe(run, turn, &namespaces).await;
         }
         self.examine(round).await?;
+
         missing.retain(|key| !self.items.contains_key(key));
         if is_mass_loss(missing.len(), copied) {
             let cause =
@@ -149,6 +154,7 @@ impl Watch {
             round.findings.refuse("configurations".to_owned(), cause);
             return Ok(());
         }
+
         if !missing.is_empty() {
             accounts::check_database(run).await?;
         }
@@ -207,6 +213,7 @@ impl Watch {
                 let md5 = copied_md5(key);
                 Item { is_changed: md5.is_none(), md5, ..Item::default() }
             });
+
             if let Some(time) = listed.modified_milliseconds() {
                 item.is_changed |= item.listed_milliseconds.replace(time).is_some_and(|earlier| earlier != time);
             }
@@ -217,6 +224,7 @@ impl Watch {
             }
             item.is_changed |= item.is_absent;
         }
+
         for key in &gone {
             self.items.remove(key);
         }
@@ -230,6 +238,7 @@ impl Watch {
             self.pass_start_milliseconds = now_milliseconds();
         }
         let remaining = if is_full { 0 } else { self.pass.len().saturating_sub(PASSED) };
+
         // Failed reads and running variants take turns of their own, so that a stopped beta does not wait for the pass.
         let mut urgent = Vec::new();
         let mut jobs: Vec<Job<'_, ()>> = Vec::new();
@@ -253,6 +262,7 @@ impl Watch {
             tokio::task::consume_budget().await;
         }
         together(jobs).await?;
+
         if let Some(key) = round.turn.and_then(|turn| urgent.get(turn.checked_rem(urgent.len())?))
             && let Some(item) = self.items.get_mut(key)
         {
@@ -262,10 +272,12 @@ impl Watch {
                 item.copy_variants(run, key, configs::present_variants(run, key)).await?;
             }
         }
+
         self.pass.truncate(remaining);
         if remaining == 0 {
             run.examined_milliseconds.store(self.pass_start_milliseconds, Ordering::Relaxed);
         }
+
         for (key, item) in &self.items {
             round.findings.refused.extend(item.refusal.clone().map(|cause| (key.subject(), cause)));
             round.findings.refused.extend(item.findings.refused.clone());

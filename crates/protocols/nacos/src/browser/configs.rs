@@ -52,6 +52,7 @@ fn list_by_id(view: &State, user: Option<&str>, query: &Query) -> Listing {
         if found.is_deleted {
             return scan.offer_at(found.cursor, found.name, &[], |row| row.kind(RowKind::Deleted));
         }
+
         // A search in names decodes only the rows that match.
         let stored = view.get(CONFIGS, found.key);
         let mut is_decoded = in_values;
@@ -75,6 +76,7 @@ fn list_by_id(view: &State, user: Option<&str>, query: &Query) -> Listing {
                 .field("md5", checksums.named("").map(|checksum| checksum.md5.as_str()))
                 .field("variants", others(&checksums).map(|checksum| checksum.variant.as_str()).collect::<Vec<_>>())
         });
+
         scan.charge(stored.filter(|_| is_decoded).map_or(0, |row| row.value().len()));
         flow
     })
@@ -137,6 +139,7 @@ pub(super) fn read(shared: &Shared, caller: &Caller, name: &[u8]) -> BrowseResul
     if config.is_none() && (variant != Variant::Formal || checksums.variants.is_empty()) {
         return Err(not_found());
     }
+
     let mut entry = Entry::of(describe(Row::new(name), config.as_ref()));
     let resource = Resource::Config { namespace: &key.namespace, group: &key.group, name: &key.data_id };
     entry.can_put = ReadRights::for_writing(&view, caller.user.as_deref()).allows(resource);
@@ -144,6 +147,7 @@ pub(super) fn read(shared: &Shared, caller: &Caller, name: &[u8]) -> BrowseResul
     if entry.can_put {
         entry.tasks = tasks::offers(&variant, config.as_ref(), &checksums);
     }
+
     if let Some(config) = config {
         entry = with_details(entry, &config);
         entry.value_type = optional(&config.details.kind).map(str::to_owned);
@@ -151,6 +155,7 @@ pub(super) fn read(shared: &Shared, caller: &Caller, name: &[u8]) -> BrowseResul
         entry.version = config.md5;
         entry.can_delete = entry.can_put;
     }
+
     entry.subject = Some(key.subject());
     entry.clients = Some(Text::new("Listeners", "监听者"));
     if others(&checksums).next().is_some() {
@@ -303,6 +308,7 @@ fn publication(Target { key, variant, view, current }: Target, value: Vec<u8>) -
             "a client has encrypted this configuration: publish it with that client, or restore a version",
         ));
     }
+
     // Each encrypted content has a key of its own.
     let encrypted_data_key = restored.as_ref().map(|old| old.details.encrypted_data_key.clone()).unwrap_or_default();
     let (details, beta_addresses) = match current.or(restored) {

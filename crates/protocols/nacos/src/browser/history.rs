@@ -90,6 +90,7 @@ fn steps<'a>(state: &'a State, key: &ConfigKey, variant: &Variant) -> Vec<Step<'
     let (table, row_key) = place(&key, &variant);
     // The content after the change that comes next.
     let mut after = state.get(table, &row_key).map(|row| (decode::<ConfigHead>(row).md5, Source::Present(row)));
+
     let mut rows = state.prefix(HISTORY, &key);
     let mut steps = Vec::new();
     while let Some((_, row)) = rows.next_back() {
@@ -108,6 +109,7 @@ fn steps<'a>(state: &'a State, key: &ConfigKey, variant: &Variant) -> Vec<Step<'
         };
         steps.extend(result.map(|(md5, source)| Step { id, md5, source }));
     }
+
     steps.extend(after.map(|(md5, source)| Step { id: OLDEST, md5, source }));
     steps
 }

@@ -224,6 +224,7 @@ pub(super) fn read_service(shared: &Shared, caller: &Caller, name: &[u8]) -> Bro
     let settings = naming::service(shared, caller, &service)?.ok_or_else(|| BrowseError::not_found("service"))?;
     let mut all = naming::instances(shared, caller, &service)?;
     let may_write = may_write(shared, caller, &service);
+
     // A table that is cut still has the instances that take no calls.
     all.sort_by_key(|listed| listed.instance.healthy && listed.instance.enabled);
     let instances = all.iter().map(|listed| {
@@ -233,6 +234,7 @@ pub(super) fn read_service(shared: &Shared, caller: &Caller, name: &[u8]) -> Bro
         let row = row.value_field("metadata", optional(&pairs.join(", ")));
         if may_write { row.action(switch(&listed.instance)).task(&EDIT_INSTANCE, &own) } else { row }
     });
+
     let entry = Entry::of(service_row(Row::new(name), &all))
         .field("ephemeral", !settings.persistent)
         .field("protect_threshold", settings.protect_threshold.to_string())

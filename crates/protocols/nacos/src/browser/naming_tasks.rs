@@ -105,6 +105,7 @@ impl Present {
     fn edit(&self, shared: &Shared, request: &TaskRequest) -> BrowseResult<(Edit, Preview)> {
         let limit = shared.settings.naming.metadata_bytes;
         let metadata = parse_metadata(request.text(METADATA), limit)?;
+
         let old = self.number();
         let mut preview = Preview { token: self.token(), ..Preview::default() };
         let has_new_metadata = metadata != self.metadata;
@@ -113,6 +114,7 @@ impl Present {
             let new = json(&metadata);
             preview.differences.push(Difference { title: METADATA_TITLE.into(), old, new });
         }
+
         let edit = match &self.subject {
             Subject::Service { selector, .. } => {
                 let new: f32 = parse_number(request, THRESHOLD)?;
@@ -137,6 +139,7 @@ impl Present {
                 Edit::Instance(address.clone(), InstanceUpdate { enabled: None, weight, metadata })
             }
         };
+
         if preview.notices.is_empty() && preview.differences.is_empty() {
             preview.refusal = Some(Text::new("Nothing is changed.", "没有任何修改。").into());
         }

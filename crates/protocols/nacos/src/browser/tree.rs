@@ -150,10 +150,12 @@ impl Tree {
             Walk { tree: self, state, query, rights, prefix: scan.prefix().to_vec(), readable_rows: Cell::new(0) };
         let key_prefix = self.key_prefix(&walk.prefix);
         let lists_namespaces = query.has_folders() && !walk.prefix.contains(&b'/');
+
         let first_of = |table: u8| Cursor { table, anchor: key_prefix.clone(), position: 0 };
         let start = if query.start.is_empty() { Some(first_of(0)) } else { Cursor::decode(&query.start) };
         // A cursor of another list gives no rows.
         let mut next = start.filter(|cursor| cursor.anchor >= key_prefix);
+
         while let Some(cursor) = next.take() {
             let place = cursor.table;
             let Some(table) = self.tables(query).get(usize::from(place)) else {
@@ -164,6 +166,7 @@ impl Tree {
             };
             next = walk.table(&mut scan, *table, cursor, &mut offer).is_continue().then(|| first_of(place + 1));
         }
+
         let total = walk.count(&walk.prefix).filter(|_| !query.with_deleted);
         let mut listing = Listing { total, rows_read: walk.readable_rows.get(), ..scan.finish() };
         if lists_namespaces {
@@ -204,6 +207,7 @@ impl Walk<'_> {
         if before >= state.len(table) {
             return ControlFlow::Continue(());
         }
+
         let mut next = state.nth(table, before).map(|(key, _)| key);
         while let Some(key) = next.take().filter(|key| key.starts_with(&key_prefix)) {
             let path = self.tree.path(&key).expect("the leader writes only keys that have all parts");
@@ -211,6 +215,7 @@ impl Walk<'_> {
             let name = &path.name.as_bytes()[..level.name_bytes];
             let start = &key[..level.key_bytes];
             let end = end_of(start);
+
             if is_readable && !(is_deleted && state.prefix(CHECKSUMS, start).next().is_some()) {
                 let own = Cursor { table: cursor.table, anchor: key.clone(), position: 0 }.encode();
                 if level.key_bytes == path.item.key_bytes {
@@ -225,6 +230,7 @@ impl Walk<'_> {
                 cursor.position = state.count(table, Unbounded, Excluded(&key));
                 scan.skip(&cursor.encode())?;
             }
+
             scan.charge(ROW_BYTES + PATTERN_BYTES * self.rights.pattern_count());
             next = state.range(table, Included(&end), Unbounded).next().map(|(key, _)| key.to_vec());
         }

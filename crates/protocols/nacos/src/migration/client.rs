@@ -228,6 +228,7 @@ impl Client {
         let token = lock(&self.token).clone();
         let answer = self.send(call, token.as_deref()).await?;
         let Some((username, password)) = self.login.as_ref().filter(|_| answer.is_denied()) else { return Ok(answer) };
+
         let mut refusal = self.refusal.lock().await;
         if *lock(&self.token) == token {
             if let Some((_, failure)) = refusal.as_ref().filter(|(end, _)| Instant::now() < *end) {
@@ -248,6 +249,7 @@ impl Client {
             *refusal = None;
         }
         drop(refusal);
+
         let token = lock(&self.token).clone();
         self.send(call, token.as_deref()).await
     }
@@ -305,12 +307,14 @@ impl Server {
         let url = if has_scheme { address.to_owned() } else { format!("http://{address}") };
         let url: Uri = url.parse().map_err(|_| invalid())?;
         let authority = url.authority().filter(|authority| !authority.as_str().contains('@')).ok_or_else(invalid)?;
+
         let (tls, standard_port) = match url.scheme_str() {
             Some("https") => (Some(connector(authorities)?), 443),
             Some("http") if authorities.is_some() => return Err("--cacert needs an address with https://".to_owned()),
             Some("http") => (None, if has_scheme { 80 } else { 8848 }),
             _ => return Err(invalid()),
         };
+
         // Only a slash at the end names the empty context path.
         let has_path = url.path() != "/" || address.ends_with('/');
         Ok(Server {
@@ -338,6 +342,7 @@ impl Server {
             let request = self.request(call, token)?;
             answered = sender.send_request(request).await.ok().map(|response| (response, sender));
         }
+
         let (response, sender) = match answered {
             Some(answered) => answered,
             None => {
@@ -346,8 +351,10 @@ impl Server {
                 (sender.send_request(request).await?, sender)
             }
         };
+
         let (head, body) = response.into_parts();
         let body = Limited::new(body, ANSWER_BYTES_MAX).collect().await?.to_bytes();
+
         let mut idle = lock(&self.idle);
         idle.truncate(IDLE_MAX - 1);
         idle.push(sender);

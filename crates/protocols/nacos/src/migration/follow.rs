@@ -52,14 +52,17 @@ async fn run(arguments: Arguments, members: Arc<dyn AdminClient>) -> CommandResu
     let members = &*members;
     let options = &arguments.options;
     let standing = ask(members, STATUS, None).await?;
+
     if let Some(addresses) = &arguments.source {
         return begin(members, addresses, &arguments, &standing).await;
     }
+
     if standing.addresses.is_none() {
         let compared = printed(&standing.compared.lines);
         let heading = if compared.is_empty() { "" } else { "The last comparison with the old servers:\n" };
         return Ok(format!("There is no bridge. The members own the configurations.\n{heading}{compared}"));
     }
+
     if arguments.abandon {
         ask(members, ABANDON, Some(json!({}))).await?;
         let count = standing.old_services.len();
@@ -70,13 +73,16 @@ async fn run(arguments: Arguments, members: Arc<dyn AdminClient>) -> CommandResu
     if !arguments.finish {
         return Ok(describe(&standing));
     }
+
     // The members would keep the order, and end the bridge after this command has failed.
     if let Some(failure) = &standing.failure {
         return Err(CommandError::Remote(format!("cannot finish: the bridge is broken: {failure}. {WAYS_OUT}")));
     }
+
     let earlier = standing.compared;
     ask(members, FINISH, Some(json!(options.skip_refused))).await?;
     let standing = wait(members, PATIENCE, |standing| !standing.is_finishing).await?;
+
     // A broken bridge compares nothing.
     let compared = if standing.compared == earlier { String::new() } else { printed(&standing.compared.lines) };
     if standing.addresses.is_some() {
@@ -209,6 +215,7 @@ async fn wait(
                 }
             }
         }
+
         tokio::time::sleep(PAUSE).await;
     }
 }

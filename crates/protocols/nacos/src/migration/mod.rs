@@ -107,13 +107,16 @@ fn import(arguments: &Arguments, import: Import) -> ImportResult {
     let old = arguments.options.old_servers(&arguments.source)?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| CommandError::Data(format!("cannot start a runtime: {error}")))?;
+
     let mut rows = Rows::new(crate::serve::now_milliseconds(), Settings::default());
     rows.keeps_large = !arguments.options.dry_run && !arguments.options.skip_refused;
     if let Some(request_bytes) = arguments.request_bytes {
         rows.limits = WriteLimits { request_bytes, change_bytes: request_bytes.saturating_mul(2) };
     }
+
     let copied = runtime.block_on(copy(&old, arguments.api, rows, true));
     let mut rows = copied.map_err(|failure| CommandError::Remote(failure.to_string()))?;
+
     if rows.findings.has(RefusalKind::TooLargeToWrite) {
         rows.note("if the members have a higher limits.request_bytes, name it with --request-bytes".to_owned());
     }
@@ -125,6 +128,7 @@ fn import(arguments: &Arguments, import: Import) -> ImportResult {
     rows.note(
         "the server still runs, and its later changes are missing. Ephemeral instances register again".to_owned(),
     );
+
     let report = arguments.options.accept(&rows)?;
     Ok((rows.finish(import)?, report))
 }
@@ -135,6 +139,7 @@ async fn copy(old: &OldServers, api: Option<Api>, mut rows: Rows, with_history: 
         Some(api) => Source::new(client, api),
         None => Source::detect(client).await?,
     };
+
     let mut namespaces = BTreeSet::from([String::new()]);
     for namespace in source.namespaces().await? {
         if namespaces.insert(stored_id(&namespace.id).to_owned()) {
@@ -142,6 +147,7 @@ async fn copy(old: &OldServers, api: Option<Api>, mut rows: Rows, with_history: 
         }
     }
     namespaces.extend(old.namespaces.iter().cloned());
+
     for namespace in &namespaces {
         let configs = source.configs(namespace, true).await;
         for listed in keep_illegal(&mut rows.findings, namespace, configs)?.unwrap_or_default() {
@@ -149,6 +155,7 @@ async fn copy(old: &OldServers, api: Option<Api>, mut rows: Rows, with_history: 
             let outcome = copy_config(&source, &key, with_history, &mut rows).await;
             keep_refusal(&mut rows.findings, &key.subject(), outcome)?;
         }
+
         let services = source.services(namespace).await;
         for name in keep_illegal(&mut rows.findings, namespace, services)?.unwrap_or_default() {
             match source.service(&name).await {
@@ -162,7 +169,9 @@ async fn copy(old: &OldServers, api: Option<Api>, mut rows: Rows, with_history: 
             }
         }
     }
+
     rows.findings.notes.extend(source.strays(&namespaces).await?);
+
     rows.demands_login = source.demands_login().await?;
     if !rows.demands_login {
         // The administrator would turn authentication on, and lock all applications out.
@@ -183,15 +192,18 @@ async fn copy_config(source: &Source, key: &ConfigKey, with_history: bool, rows:
     if rows.checked(key, &Variant::Formal, formal.clone()).is_none() {
         return Ok(());
     }
+
     if formal.is_bare {
         rows.note("descriptions, most types and the history are not copied: the server does not show them".to_owned());
         rows.add_config(key, &Variant::Formal, formal);
         return Ok(());
     }
+
     if with_history && keep_refusal(&mut Findings::default(), "", copy_history(source, key, rows).await)?.is_none() {
         rows.note(format!("{:?}: some versions are not copied", key.subject()));
     }
     rows.add_config(key, &Variant::Formal, formal);
+
     for variant in variants(source, key, &mut rows.findings).await? {
         let found = source.variant(key, &variant).await;
         if let Some(found) =

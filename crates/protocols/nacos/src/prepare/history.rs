@@ -72,6 +72,7 @@ pub(super) fn give_way(transaction: &mut Transaction<'_>, kept_bytes: u64, floor
     let mut spared = VecDeque::new();
     let mut spared_bytes = 0;
     let mut has_deleted = false;
+
     // Reading the spared versions may spend a step, so one deletion is always allowed.
     while bytes(transaction.state()) > kept_bytes && !(has_deleted && transaction.is_spent()) {
         let next = nth_oldest(transaction.state(), spared.len());
@@ -96,6 +97,7 @@ pub(super) fn give_way(transaction: &mut Transaction<'_>, kept_bytes: u64, floor
                 key
             }
         };
+
         delete(transaction, &key);
         has_deleted = true;
     }

@@ -126,10 +126,12 @@ pub(super) fn decide(context: &Context, transaction: &mut Transaction<'_>, reque
     let Some(change) = request.change else { return Verdict::Unknown.into() };
     let present = bridge::bridge(transaction.state());
     let time_milliseconds = transaction.time_milliseconds();
+
     let is_in_force = |bridge: &Bridge| request.guard == [bridge.session, bridge.generation];
     if !request.guard.is_empty() && !present.as_ref().is_some_and(is_in_force) {
         return Verdict::Absent.into();
     }
+
     match (change, present) {
         (Change::Begin(old), present) => begin(context, transaction, old, present.as_ref()),
         (Change::Finish(skips), Some(present)) => {

@@ -48,6 +48,7 @@ async fn submit(
         return Err(Error::Invalid(format!("invalid lock key: use 1 to {KEY_BYTES_MAX} bytes of printable text")));
     }
     authorize(shared, caller, Action::Write, Resource::Lock { key })?;
+
     let command = LockCommand {
         key: key.to_owned(),
         owner: owner.to_owned(),
@@ -56,6 +57,7 @@ async fn submit(
         operation: Some(operation),
     };
     let reply = caller.submit(Kind::Lock(command)).await?;
+
     match LockReply::decode(reply.bytes)? {
         LockReply { token: Some(token), .. } => Ok(Some(token).filter(|token| *token != 0)),
         LockReply { refusal, .. } if refusal.is_empty() => {

@@ -138,6 +138,7 @@ pub(crate) fn start(
         advice,
         passes: http::blocking::Passes::default(),
     });
+
     let pages = crate::bridge::pages::add(crate::front_end::HOLDS.pages(shared.member.clone()), &shared);
     Serving { pages, ..Serving::new(run(Arc::clone(&shared), incoming), shared) }
 }

@@ -109,6 +109,7 @@ pub(crate) fn checked(
     if name.trim().is_empty() {
         return Err(Error::Missing("namespaceName"));
     }
+
     let bytes = name.len() + description.len();
     let limit = shared.settings.config.max_details_bytes;
     if bytes > limit {
@@ -117,6 +118,7 @@ pub(crate) fn checked(
         ))
         .by_limit("nacos.max_details_bytes"));
     }
+
     Ok(PutNamespace {
         id: id.to_owned(),
         description: Description { name: name.to_owned(), description: description.to_owned() },

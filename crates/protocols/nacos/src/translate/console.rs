@@ -19,10 +19,12 @@ pub(super) fn translate(settings: &SourceSettings, document: &mut Document<'_>) 
             "the web console stays closed to other machines, because Nacos asked for certificates. See console.listen";
         return document.remarks.push(remark.to_owned());
     }
+
     let hosts: Vec<&str> = document.members.iter().map(|member| member.peer.host.as_str()).collect();
     let [admin, encrypted] = [ADMIN_PORT, TLS_PORT].map(|port| on_hosts(&hosts, port).swap_remove(own));
     let stated = find(settings, "server.address").and_then(|setting| host_of(&setting.value));
     let host = stated.as_deref().map_or(EVERY_INTERFACE, dual_stack);
+
     // The console asks the other members at this address.
     let listened = Address::on(host, admin.port);
     document.put("listen.admin", &listened.to_string());
@@ -30,6 +32,7 @@ pub(super) fn translate(settings: &SourceSettings, document: &mut Document<'_>) 
         "listen.admin = {listened}: new port, for the web console at http://{admin}/console/. Open it for the other members and for \
          browsers. Without a login, other machines see only status and metrics"
     ));
+
     let files =
         ["certChainFile", "certPrivateKey"].map(|name| find(settings, &format!("nacos.remote.server.rpc.tls.{name}")));
     match files {

@@ -21,17 +21,21 @@ pub(super) fn translate(
         port.ok_or_else(|| format!("{}: must be a port, 1 to {MAIN_PORT_MAX}", setting.shown()))
     });
     let port = stated.transpose()?.unwrap_or(MAIN_PORT);
+
     let named = find(settings, "nacos.server.ip").or_else(|| find(settings, "nacos.inetutils.ip-address"));
     let own = arguments.host.as_ref().or(named.map(|setting| &setting.value));
     let own = own.map(|text| address(text, port)).transpose()?;
+
     let is_alone = flag(settings, "nacos.standalone", document) == Some(true);
     let mut servers = if is_alone { Vec::new() } else { servers(settings, arguments, port)? };
     if servers.is_empty() {
         document.remarks.push("the cluster has one member. For several, name a cluster.conf".to_owned());
         servers.push(own.clone().unwrap_or_else(|| Address::on(LOOPBACK_HOST, port)));
     }
+
     let place = place_of(own.as_ref(), &servers)?;
     document.list_members("nacos", &servers, &[], place);
+
     let listened = match find(settings, "server.address") {
         Some(setting) => host_of(&setting.value).ok_or_else(|| format!("{}: must be a host", setting.shown()))?,
         None => EVERY_INTERFACE.to_owned(),
@@ -68,6 +72,7 @@ fn servers(settings: &SourceSettings, arguments: &Arguments, port: u16) -> Resul
             };
         }
     };
+
     let entries = list.lines().flat_map(|line| before(line, '#').split(',')).map(|entry| before(entry, '?').trim());
     let servers: Result<Vec<_>, _> =
         entries.filter(|entry| !entry.is_empty()).map(|entry| address(entry, port)).collect();
@@ -76,6 +81,7 @@ fn servers(settings: &SourceSettings, arguments: &Arguments, port: u16) -> Resul
     if servers.is_empty() && arguments.cluster.is_some() {
         return Err(format!("{place} lists no server. For a single server, add -Dnacos.standalone=true"));
     }
+
     servers.sort();
     servers.dedup();
     Ok(servers)

@@ -102,11 +102,13 @@ fn read(arguments: &Arguments) -> Result<SourceSettings, String> {
     if !found.iter().any(|setting| keys::is_known(&keys::plain(&setting.name))) {
         return Err(format!("{shown}: no line is a setting of Nacos. Name application.properties first"));
     }
+
     let in_file = found.len();
     for property in &arguments.properties {
         let (name, value) = property.split_once('=').ok_or("-D needs a name and a value: write -DNAME=VALUE")?;
         found.push(SourceSetting { place: "-D".to_owned(), name: name.to_owned(), value: value.trim().to_owned() });
     }
+
     let variables: Variables = found[in_file..].iter().map(|given| (given.name.clone(), given.value.clone())).collect();
     let is_variable = |name: &str| [':', '}'].iter().any(|end| text.contains(&format!("${{{name}{end}")));
     let mut settings = SourceSettings::default();
@@ -133,6 +135,7 @@ fn read(arguments: &Arguments) -> Result<SourceSettings, String> {
             ));
         }
     }
+
     // These defaults are not taken: the server's environment may have turned authentication on.
     let open = settings.iter().filter(|(name, _)| keys::is_translated(name)).filter_map(|(_, setting)| {
         let Placeholder { variable, .. } = placeholder(&setting.value)?;

@@ -73,9 +73,11 @@ fn previous_key(settings: &SourceSettings, is_authenticated: bool, now_milliseco
     }
     let setting = newer.or(older);
     let name = setting.map_or_else(|| "token.secret.key".to_owned(), SourceSetting::named);
+
     if !is_authenticated {
         return document.remarks.extend(setting.map(|_| format!("{name}: no effect without authentication")));
     }
+
     let value =
         setting.map(|setting| placeholder(&setting.value).and_then(|open| open.default).unwrap_or(&setting.value));
     if value.is_none_or(is_published) {
@@ -84,6 +86,7 @@ fn previous_key(settings: &SourceSettings, is_authenticated: bool, now_milliseco
              a key of its own, set nacos.previous_token_key_file and nacos.previous_token_key_until"
         ));
     }
+
     let now = OffsetDateTime::UNIX_EPOCH + std::time::Duration::from_millis(now_milliseconds);
     document.put("nacos.previous_token_key_file", "nacos-token.key");
     document.put("nacos.previous_token_key_until", &(now + Duration::days(MOVE_DAYS)).date().to_string());
@@ -100,12 +103,14 @@ fn encryption(settings: &SourceSettings, document: &mut Document<'_>) -> bool {
         .map(|name| find(settings, &format!("{TLS}.{name}")));
     let has_store = find(settings, "server.ssl.key-store").is_some();
     let is_https = flag(settings, "server.ssl.enabled", document).unwrap_or(has_store);
+
     if !is_https && enable_tls.or(enable) != Some(true) {
         for setting in [certificate, key, authorities].into_iter().flatten() {
             document.remark(setting, &format!("ignored without {TLS}.enableTls=true"));
         }
         return false;
     }
+
     let demands_certificate =
         find(settings, "server.ssl.client-auth").is_some_and(|setting| setting.value.eq_ignore_ascii_case("need"));
     let is_mutual = demands_certificate || mutual_enable.or(mutual) == Some(true);
@@ -123,6 +128,7 @@ fn encryption(settings: &SourceSettings, document: &mut Document<'_>) -> bool {
             None => document.problems.push(format!("TLS needs a PEM file: add -D{TLS}.{theirs}=FILE")),
         }
     }
+
     if is_https || compatibility == Some(false) {
         document.put("nacos.tls_mode", "required");
         document.remarks.push("nacos.tls_mode = required: clients need TLS for both HTTP and gRPC".to_owned());

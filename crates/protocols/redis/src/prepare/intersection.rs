@@ -52,9 +52,11 @@ fn intersect(reader: &Reader<'_>, keys: &[Bytes], words: &[Bytes]) -> Outcome<Ve
         reader.spend(if matches!(set, SortedSet::Packed(_)) { set.len() } else { 0 })?;
         sets.push(set);
     }
+
     let (weights, aggregate) = options(reader, words, keys.len())?;
     let mut sources: Vec<_> = sets.into_iter().zip(weights).collect();
     sources.sort_by_key(|(set, _)| set.len());
+
     let (smallest, first_weight) = &sources[0];
     let mut found = Vec::new();
     'members: for (score, member) in at(reader, smallest, 0..smallest.len()) {
@@ -66,6 +68,7 @@ fn intersect(reader: &Reader<'_>, keys: &[Bytes], words: &[Bytes]) -> Outcome<Ve
         }
         found.push((score, member));
     }
+
     found.sort_by(|one, other| one.partial_cmp(other).expect("no score is NaN"));
     Ok(found)
 }

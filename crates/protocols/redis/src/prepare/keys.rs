@@ -150,13 +150,16 @@ pub(super) fn scan(reader: &Reader<'_>, arguments: &[Bytes]) -> Outcome {
     let cursor = str::from_utf8(&arguments[0]).ok().and_then(|cursor| cursor.parse::<u64>().ok());
     let start = cursor.ok_or_else(|| Refusal::error("ERR invalid cursor"))?.to_be_bytes();
     let options = ScanOptions::parse(&arguments[1..])?;
+
     let database = reader.database;
     let first = database.row_key(FIRST_ELEMENT.min(&start));
     let end = database.row_key(FIRST_ELEMENT);
     let mut rows = reader.state.range(database.scan_order(), Bound::Included(&first), Bound::Excluded(&end));
+
     // A page ends early instead of failing, and leaves half of each limit to the script that may have asked.
     let work_kept = (reader.work_left() / 2).max(reader.work_left().saturating_sub(PAGE_WORK));
     let most_bytes = reader.limits.max_reply_bytes / 2;
+
     let mut found = Vec::new();
     let mut bytes = 0;
     let mut seen = 0;
@@ -172,6 +175,7 @@ pub(super) fn scan(reader: &Reader<'_>, arguments: &[Bytes]) -> Outcome {
             next = position;
             break;
         }
+
         reader.spend(work)?;
         if options.accepts(reader, key) {
             bytes += size_of::<Value>() + key.len();
@@ -180,5 +184,6 @@ pub(super) fn scan(reader: &Reader<'_>, arguments: &[Bytes]) -> Outcome {
         seen += 1;
         last = Some(position);
     }
+
     Ok(Value::Array(vec![Value::bulk(next.to_string()), Value::Array(found)]))
 }

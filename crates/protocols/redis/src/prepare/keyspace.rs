@@ -234,9 +234,11 @@ impl<'a, 'state> Writer<'a, 'state> {
             self.delete(key, before);
             return Ok(());
         }
+
         // After a limit was lowered, or at the quota, a holder can still renew and release its lock.
         let grows = before.is_none_or(|row| data.bytes() > Entry::bytes_of(row));
         let spread = if grows { self.make_room(key, data)?.map(Data::Spread) } else { None };
+
         let is_spread = matches!(data, Data::Spread(_));
         if !is_spread {
             self.delete_elements(before);
@@ -244,6 +246,7 @@ impl<'a, 'state> Writer<'a, 'state> {
         if before.is_none() {
             self.add_name(key)?;
         }
+
         let old_lease = before.map_or(LeaseId::NONE, Row::lease);
         let (lease, deadline) = match ttl {
             Ttl::Keep => (old_lease, before.and_then(Deadline::of)),
@@ -256,18 +259,21 @@ impl<'a, 'state> Writer<'a, 'state> {
                 (lease, Some(deadline))
             }
         };
+
         let mut value = spread.as_ref().unwrap_or(data).encode(deadline.map(|deadline| deadline.unix_milliseconds));
         if deadline.is_some_and(|deadline| deadline.is_absolute)
             && self.transaction.peer_protocol() >= ABSOLUTE_DEADLINES_VERSION
         {
             Entry::mark_absolute(&mut value);
         }
+
         // A script that changes the score of each member leaves one change in the history.
         let is_repeated = is_spread
             && before.is_some_and(|row| row.value() == value && row.modified() == self.transaction.revision());
         if !is_repeated {
             self.transaction.put(self.database.keys(), &self.database.row_key(key), &value, lease);
         }
+
         if old_lease != lease && old_lease != LeaseId::NONE {
             self.transaction.revoke(old_lease);
         }

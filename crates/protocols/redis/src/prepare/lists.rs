@@ -62,6 +62,7 @@ fn remove(
             }
         }
     }
+
     writer.put(key, Some(row), &elements.into_data(Data::List), Ttl::Keep)
 }
 
@@ -122,16 +123,19 @@ fn pop(writer: &mut Writer<'_, '_>, arguments: &[Bytes], end: End, command: &str
         }
         _ => return Err(errors::wrong_arity(command).into()),
     };
+
     let Some(row) = writer.reader().row(&arguments[0])? else {
         return Ok(if count.is_some() { Value::NullArray } else { Value::Null });
     };
     let elements = list(&writer.reader(), Some(&row))?;
+
     let taken = count.unwrap_or(1).min(elements.len());
     let first = if matches!(end, End::Head) { 0 } else { elements.len() - taken };
     let mut popped = at(&writer.reader(), &elements, first..first + taken);
     if taken > 0 {
         remove(writer, &arguments[0], &row, elements, &popped)?;
     }
+
     if matches!(end, End::Tail) {
         popped.reverse();
     }

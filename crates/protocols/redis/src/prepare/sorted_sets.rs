@@ -168,6 +168,7 @@ impl AddOptions {
             } = true;
             words = &words[1..];
         }
+
         let exclusive = [options.only_new, options.only_greater, options.only_less];
         if words.is_empty() || !words.len().is_multiple_of(2) {
             Err(Refusal::syntax())
@@ -203,6 +204,7 @@ fn add(writer: &mut Writer<'_, '_>, key: &[u8], options: AddOptions, pairs: &[By
         Ok((score(&pair[0])?, &pair[1][..]))
     });
     let given = given.collect::<Outcome<Vec<Element<'_>>>>()?;
+
     let mut added = 0;
     let mut changed = 0;
     let mut last_score = None;
@@ -210,6 +212,7 @@ fn add(writer: &mut Writer<'_, '_>, key: &[u8], options: AddOptions, pairs: &[By
     for part in given.chunks(PACKED_ELEMENTS) {
         let row = writer.reader().row(key)?;
         let mut elements = sorted_set(&writer.reader(), row.as_ref())?;
+
         let changed_before = changed;
         for &(given, member) in part {
             let present = score_of(&writer.reader(), &elements, member)?;
@@ -221,10 +224,12 @@ fn add(writer: &mut Writer<'_, '_>, key: &[u8], options: AddOptions, pairs: &[By
                 changed += 1;
             }
         }
+
         if changed > changed_before {
             writer.put(key, row.as_ref(), &elements.into_data(Data::SortedSet), Ttl::Keep)?;
         }
     }
+
     if options.increments {
         return Ok(last_score.map_or(Value::Null, Value::Double));
     }
@@ -331,9 +336,11 @@ fn range(reader: &Reader<'_>, arguments: &[Bytes], options: RangeOptions) -> Out
         RangeOptions { is_reversed: false, .. } => (Some(scores(from, to)?), (0, -1)),
         RangeOptions { .. } => (Some(scores(to, from)?), (0, -1)),
     };
+
     let row = reader.row(&arguments[0])?;
     let elements = sorted_set(reader, row.as_ref())?;
     let length = elements.len();
+
     // Ranks and offsets count in the direction of the reply.
     let turned =
         |places: Range<usize>| if options.is_reversed { length - places.end..length - places.start } else { places };
@@ -341,10 +348,12 @@ fn range(reader: &Reader<'_>, arguments: &[Bytes], options: RangeOptions) -> Out
     let (offset, count) = options.limit.filter(|_| options.is_by_score).unwrap_or((0, -1));
     let all_if_negative = |number: i64| usize::try_from(number).unwrap_or(usize::MAX);
     let start = ranked.start.saturating_add(all_if_negative(offset)).min(ranked.end);
+
     let mut found = at(reader, &elements, turned(start..start.saturating_add(all_if_negative(count)).min(ranked.end)));
     if options.is_reversed {
         found.reverse();
     }
+
     if options.has_scores && !found.is_empty() {
         return Ok(Value::Map(
             found.into_iter().map(|(score, member)| (Value::Bulk(member), Value::Double(score))).collect(),

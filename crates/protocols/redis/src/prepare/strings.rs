@@ -76,11 +76,13 @@ impl<'a> SetOptions<'a> {
                 "nx" | "xx" | "ifeq" | "ifne" => &mut options.condition,
                 _ => &mut options.ttl,
             };
+
             let argument: &[u8] = if matches!(name, "nx" | "xx" | "keepttl" | "persist") {
                 &[]
             } else {
                 words.next().ok_or_else(Refusal::syntax)?
             };
+
             // An option may be repeated, but it excludes the others of its kind.
             if place.replace((name, argument)).is_some_and(|(earlier, _)| earlier != name) {
                 return Err(Refusal::syntax());

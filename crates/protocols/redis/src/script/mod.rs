@@ -66,11 +66,13 @@ pub(crate) fn run(
             }
             Err(Failure::Refused(refusal)) => Err(refusal),
         };
+
         if let Err(Refusal::Unsupported(name)) = result {
             globals.host.note_unsupported(name);
         }
         result
     });
+
     globals.refusal.map_or(result, Err)
 }
 

@@ -58,16 +58,19 @@ impl Shared {
             ))
             .into();
         }
+
         let pop = Pop { shared: self, client, database, known, keys };
         match pop.at_once().await {
             Ok((Value::NullArray, _)) => {}
             outcome => return self.answer(client, outcome).await,
         }
+
         let Some(ticket) = self.waiters.join(database, keys) else {
             let limit = self.settings.limits.max_waiters;
             let error = format!("ERR too many clients wait: the limit is redis.max_waiters = {limit}");
             return Value::over_limit("redis.max_waiters", error).into();
         };
+
         match client.member.share().try_reserve(keys.iter().map(|key| KEY_BYTES + 2 * key.len()).sum()) {
             Ok(_charge) => pop.wait(ticket, timeout).await,
             Err(reason) => Value::out_of_memory(reason).into(),
@@ -97,6 +100,7 @@ impl Pop<'_> {
                 None => pending().await,
             }
         });
+
         loop {
             // The state below shows all changes that have arrived. A watch that was lost starts again.
             while mailbox.try_recv().is_some() {}
@@ -105,6 +109,7 @@ impl Pop<'_> {
                 let row_key = self.database.row_key(key).into_owned();
                 mailbox.watch(self.database.keys(), Interest::Exact(row_key.into()), *token);
             }
+
             let filled = self.lists(&member.view(), &leads);
             let mut has_failed = false;
             if !filled.is_empty() {
@@ -116,6 +121,7 @@ impl Pop<'_> {
                     outcome => return shared.answer(self.client, outcome).await,
                 }
             }
+
             tokio::select! {
                 biased;
                 () = self.client.departure.wait() => return Answer::Close,
@@ -147,11 +153,14 @@ impl Pop<'_> {
         if departure.has_happened() {
             return Ok((Value::NullArray, view));
         }
+
         let deadline = |key: &Bytes| Entry::deadline_of(self.database.get(&view, key)?);
         let deadlines: Vec<Option<u64>> = keys.iter().map(deadline).collect();
         drop(view);
+
         let words = [&[self.known.name.into()], keys, &["0".into()]].concat();
         let (reply, view) = self.shared.send(member, StreamId::NONE, self.database, self.known, words).await?;
+
         if let (true, Some([Value::Bulk(key), Value::Bulk(element)])) = (departure.has_happened(), reply.as_array()) {
             let deadline = keys.iter().position(|own| own == key).and_then(|index| deadlines[index]);
             // The last element took the key's TTL with it.

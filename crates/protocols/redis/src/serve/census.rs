@@ -78,6 +78,7 @@ impl Shared {
         if !missing.is_empty() && is_too_large {
             return Census { parts, error: Some(too_large()) };
         }
+
         let mut gone = self.gone_members();
         while !missing.is_empty()
             && let Some((member, answer)) = answers.next().await
@@ -93,6 +94,7 @@ impl Shared {
             }
             missing.remove(&member);
         }
+
         let silent = missing.iter().find(|(id, _)| !gone.contains(id)).map(|(_, name)| {
             Value::Error(format!("TRYAGAIN cannot count the subscribers of member {name}: it does not answer"))
         });

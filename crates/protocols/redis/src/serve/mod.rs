@@ -59,6 +59,7 @@ pub(crate) fn start(
         member: member.clone(),
         shutdown: shutdown.clone(),
     });
+
     let messages = Messages::new(member, Arc::clone(&server));
     let member = member.connection(PROTOCOL);
     let presence = Mutex::default();
@@ -74,6 +75,7 @@ pub(crate) fn start(
         presence,
         shutdown: shutdown.clone(),
     });
+
     let census = Arc::clone(&shared).answer_census();
     let view = Arc::clone(&shared);
     let work = async move {

@@ -90,6 +90,7 @@ impl Shared {
     ) -> impl Future<Output = Outcome> + use<'_> {
         let address = member.meter().map(|meter| meter.address.ip());
         let pending = member.submit(PROTOCOL, stream, request).named(operation);
+
         async move {
             let reply = match pending.await {
                 Ok(reply) => reply,
@@ -98,6 +99,7 @@ impl Shared {
                     return Err(failure);
                 }
             };
+
             let value = command::reply(&reply.bytes);
             if audit.is_on() {
                 audit.revision(reply.view.revision()).end(outcome_of(&operation.name(), &value));
@@ -114,6 +116,7 @@ impl Shared {
         let recipient = Recipient::from(client);
         let member = client.member.clone();
         let confirmed = barrier(&member, operation(known, &words));
+
         let read = async move {
             // The newest state, because the leader may have answered the read before this one.
             let view = member.view();
@@ -128,6 +131,7 @@ impl Shared {
             };
             self.answer(recipient, outcome).await
         };
+
         Stage::Waiting(Box::pin(async move {
             match confirmed.await {
                 Ok(_) => Stage::InTurn(Box::pin(read)),

@@ -57,6 +57,7 @@ impl<'a> Entry<'a> {
     pub(crate) fn decode(bytes: &'a [u8], lease: LeaseId) -> Option<Entry<'a>> {
         let (&kind, rest) = bytes.split_first()?;
         let (deadline, mut rest) = rest.split_first_chunk()?;
+
         let mut data = match kind {
             0 => Data::String(std::mem::take(&mut rest)),
             1 => Data::Hash(Vec::new()),
@@ -64,6 +65,7 @@ impl<'a> Entry<'a> {
             3 => Data::SortedSet(Vec::new()),
             _ => Data::Spread(Spread::decode(kind, std::mem::take(&mut rest))?),
         };
+
         while !rest.is_empty() {
             match &mut data {
                 Data::String(_) | Data::Spread(_) => return None,
@@ -76,6 +78,7 @@ impl<'a> Entry<'a> {
                 }
             }
         }
+
         let deadline_unix_milliseconds = deadline_in(*deadline);
         Some(Entry { deadline_unix_milliseconds, lease, data })
     }
@@ -167,6 +170,7 @@ impl Data<'_> {
             Data::Spread(spread) => spread.shape as u8,
         });
         row.extend(deadline_unix_milliseconds.unwrap_or(0).to_be_bytes());
+
         match self {
             Data::String(bytes) => row.extend_from_slice(bytes),
             Data::Spread(spread) => row.extend_from_slice(spread.encode().as_flattened()),

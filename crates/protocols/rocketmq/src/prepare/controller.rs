@@ -71,6 +71,7 @@ pub(super) fn join(context: &Context, transaction: &mut Transaction<'_>, join: R
         );
         return Response::refused(code::CONTROLLER_BROKER_NEED_TO_BE_REGISTERED, remark);
     };
+
     if let Some((_, other)) = live_replica(transaction.state(), &name, id).filter(|(_, other)| *other != address) {
         let remark = format!(
             "BrokerId: {id} of broker-set: {name} belongs to the living broker {other}. If both brokers run, delete the file \
@@ -78,6 +79,7 @@ pub(super) fn join(context: &Context, transaction: &mut Transaction<'_>, join: R
         );
         return Response::refused(code::CONTROLLER_BROKER_ID_INVALID, remark);
     }
+
     let before = set.clone();
     let replica = set.replicas.get_mut(&id).expect("the set has this replica");
     let is_new = replica.is_new;
@@ -91,10 +93,12 @@ pub(super) fn join(context: &Context, transaction: &mut Transaction<'_>, join: R
     if set != before {
         put(transaction, &name, &set);
     }
+
     let mut answer = Response::body(&in_sync(&set)).with("clusterName", &set.cluster).with("brokerName", &name);
     if !is_new && set.master.is_some_and(|master| replica_lease(transaction.state(), &name, master).is_some()) {
         answer.fields.extend(master_fields(&set));
     }
+
     mark_alive(context, transaction, &name, id, &address, FIRST_TIMEOUT_MILLISECONDS);
     answer
 }
@@ -342,6 +346,7 @@ pub(super) fn elect(transaction: &mut Transaction<'_>, elect: &ElectMaster) -> R
     let Some(mut set) = known.filter(|set| *is_designated || id.is_none_or(|id| set.replicas.contains_key(&id))) else {
         return Response::refused(code::CONTROLLER_BROKER_NEED_TO_BE_REGISTERED, "Broker hasn't been registered");
     };
+
     let requester = match *id {
         Some(id) if *is_designated => Requester::Designated(id),
         Some(id) => Requester::Replica(id),
@@ -355,6 +360,7 @@ pub(super) fn elect(transaction: &mut Transaction<'_>, elect: &ElectMaster) -> R
             return Response::refused(code::CONTROLLER_ELECT_MASTER_FAILED, remark);
         }
     }
+
     let described = |set: &ReplicaSet| {
         let addresses: std::collections::BTreeMap<_, _> =
             set.replicas.iter().map(|(id, replica)| (id, &replica.address)).collect();
@@ -362,12 +368,14 @@ pub(super) fn elect(transaction: &mut Transaction<'_>, elect: &ElectMaster) -> R
         let answer = Response::body(&json!({"brokerMemberGroup": group, "syncStateSet": set.in_sync}));
         Response { fields: master_fields(set), ..answer }
     };
+
     // A replica may ask before a member has noticed that the master's lease ended.
     let silent = set.master.filter(|master| replica_lease(transaction.state(), name, *master).is_none());
     let cause = match silent.filter(|_| id.is_some()) {
         Some(master) => format!("the heartbeats of master {master} ended, and {cause}"),
         None => cause.clone(),
     };
+
     match (choose(transaction, name, set, requester, (candidates, objections), &cause), id) {
         (Elected::New(set), _) => described(&set),
         (Elected::Same(set), _) => {
@@ -414,10 +422,12 @@ pub(super) fn alter_in_sync(transaction: &mut Transaction<'_>, alter: AlterInSyn
     let Some(mut set) = tables::replica_set(transaction.state(), &name) else {
         return failed("Broker metadata is not existed");
     };
+
     let wanted: BTreeSet<u64> = wanted.into_iter().collect();
     if wanted == set.in_sync.iter().copied().collect() {
         return failed("The newSyncStateSet is equal with oldSyncStateSet, no needed to update syncStateSet");
     }
+
     let refused = |code, what: &str, present: &dyn std::fmt::Display, given: &dyn std::fmt::Display| {
         let remark = format!(
             "Rejecting alter syncStateSet request because the current {what} is:{{{present}}}, not {{{given}}}"
@@ -435,6 +445,7 @@ pub(super) fn alter_in_sync(transaction: &mut Transaction<'_>, alter: AlterInSyn
         let code = code::CONTROLLER_FENCED_SYNC_STATE_SET_EPOCH;
         return refused(code, "syncStateSet epoch", &set.in_sync_epoch, &in_sync_epoch);
     }
+
     for id in &wanted {
         let because =
             |why: &str| format!("Rejecting alter syncStateSet request because the replicas {{{id}}} don't {why}");
@@ -450,6 +461,7 @@ pub(super) fn alter_in_sync(transaction: &mut Transaction<'_>, alter: AlterInSyn
             "Rejecting alter syncStateSet request because the newSyncStateSet don't contains origin leader {{{master}}}"
         ));
     }
+
     set_in_sync(&mut set, wanted.into_iter().collect());
     set.in_sync_epoch = set.in_sync_epoch.saturating_add(1);
     put(transaction, &name, &set);
@@ -463,11 +475,13 @@ pub(super) fn clean(transaction: &mut Transaction<'_>, clean: &CleanMetadata) ->
     let Some(mut set) = tables::replica_set(transaction.state(), name) else {
         return refused(format!("Broker {name} is not existed,clean broker data failure."));
     };
+
     let ids: Vec<u64> = if ids.is_empty() { set.replicas.keys().copied().collect() } else { ids.clone() };
     let living = ids.iter().find(|id| replica_lease(transaction.state(), name, **id).is_some());
     if let Some(id) = living.filter(|_| !with_living) {
         return refused(format!("Broker [{name},  {id}] is still alive, clean up failure"));
     }
+
     for id in ids {
         if let Some(lease) = replica_lease(transaction.state(), name, id) {
             transaction.revoke(lease);
@@ -475,10 +489,12 @@ pub(super) fn clean(transaction: &mut Transaction<'_>, clean: &CleanMetadata) ->
         set.replicas.remove(&id);
         set.in_sync.retain(|replica| *replica != id);
     }
+
     if set.replicas.is_empty() {
         transaction.delete(SETS, name.as_bytes());
         return Response::default();
     }
+
     if set.master.is_some_and(|master| !set.replicas.contains_key(&master)) {
         vacate(&mut set, "a tool deleted the master".to_owned());
     }

@@ -22,6 +22,7 @@ pub(super) fn watch_master<T>(
     let is_deleted = before.is_some() && after.is_none();
     let before = before.unwrap_or_default();
     let after = after.unwrap_or_default();
+
     let epoch = after.master_epoch;
     let cause = after.cause.as_str();
     let (action, cause) = match (after.master_address(), &after.takeover) {
@@ -32,6 +33,7 @@ pub(super) fn watch_master<T>(
         (Some((id, address)), None) => (format!("got master {id} ({address}) in epoch {epoch}"), cause),
         (None, None) => (format!("lost its master in epoch {epoch}"), cause),
     };
+
     let mut evidence = replica_evidence(transaction.state(), name, &before, &after, candidates);
     if !observed.is_empty() {
         evidence = format!("{observed}; {evidence}");
@@ -82,6 +84,7 @@ pub(super) fn record_removals(
         let state = transaction.state();
         let Some(row) = state.get(tables::BROKERS, &tables::key(set, &id.to_be_bytes())) else { continue };
         let broker: tables::Broker = tables::decode(row.value());
+
         let timeout = || format!("timeout {} ms; ", ttl_milliseconds(state, row.lease()));
         let (cause, observed) = match removal {
             RemovalCause::Unregistered => ("the broker unregistered", String::new()),
@@ -95,6 +98,7 @@ pub(super) fn record_removals(
         };
         let others = tables::count_of_set(state, tables::BROKERS, set) - 1;
         let evidence = format!("{observed}broker ID {}; other brokers in the route {others}", id.cast_signed());
+
         let subject = broker_subject(&broker.address);
         let action = left_routes(set);
         let is_routine = matches!(removal, RemovalCause::Unregistered);

@@ -166,6 +166,7 @@ fn decide(limits: Limits, context: &Context, transaction: &mut Transaction<'_>, 
     if let Some(Err(refusal)) = replica.map(|(set, id)| limits.admit_replica(transaction.state(), set, id)) {
         return Outcome::Done(refusal);
     }
+
     Outcome::Done(match kind {
         Kind::Register(register) => return name_server::register(limits, context, transaction, register, cursor),
         Kind::RegisterTopic(topic) => return name_server::register_topic(limits, transaction, &topic, cursor),

@@ -38,6 +38,7 @@ pub(super) fn register(
     let known = tables::brokers(transaction.state(), &set);
     let of_address = known.iter().find(|(_, known)| known.address == broker.address);
     let of_id = known.iter().find(|(known, _)| *known == id).map(|(_, broker)| broker);
+
     let is_outdated =
         |known: &Broker| known.address != broker.address && known.version.state_version > broker.version.state_version;
     if of_id.is_some_and(is_outdated) {
@@ -49,6 +50,7 @@ pub(super) fn register(
         }
         return Outcome::Done(Response::default());
     }
+
     let is_first = of_id.is_none();
     let is_single = register.topics.len() == 1 && !register.is_partial && !register.has_unreadable;
     // Behind the first step, the broker has left meanwhile.
@@ -61,13 +63,16 @@ pub(super) fn register(
     {
         return Outcome::Done(refusal);
     }
+
     let before = of_address.map(|(_, broker)| broker.clone());
     let is_changed = is_first || before.as_ref().is_none_or(|before| before.version != broker.version);
     if let Some((former, _)) = of_address.filter(|(former, _)| *former != id) {
         delete_broker(transaction, &set, *former);
     }
+
     let is_done =
         !defines_topics(&known, id, &broker) || put_topics(limits, transaction, &register, is_changed, &mut cursor);
+
     // The same registration may have come whole by another member already: then the version stays.
     if is_changed && (register.is_partial || !is_done) {
         broker.version = DataVersion { counter: INCOMPLETE, ..broker.version };
@@ -104,8 +109,10 @@ fn put_topics(
     let items = items.chain(topics.iter().map(|(topic, queues)| (topic, TopicChange::Queues(*queues))));
     let mut items =
         items.chain(deleted.iter().map(|topic| (topic, TopicChange::Deleted))).skip(cursor.skipped()).peekable();
+
     let mut budget = TopicBudget::of(limits, transaction.state(), set);
     let written = transaction.work().rows_written;
+
     for (topic, told) in items.by_ref() {
         let key = key(set, topic.as_bytes());
         let state = transaction.state();
@@ -126,12 +133,14 @@ fn put_topics(
             }
             TopicChange::Deleted => drop(transaction.delete(TOPICS, &key)),
         }
+
         cursor.done += 1;
         cursor.has_refused |= budget.has_refused();
         if transaction.is_spent() {
             break;
         }
     }
+
     note_change_since(transaction, written);
     items.peek().is_none()
 }
@@ -251,6 +260,7 @@ pub(super) fn register_topic(
     mut cursor: Cursor,
 ) -> Outcome {
     let written = transaction.work().rows_written;
+
     for (set, queues) in register.queues.iter().skip(cursor.skipped()) {
         let state = transaction.state();
         let present = tables::queues(state, set, &register.topic);
@@ -261,11 +271,13 @@ pub(super) fn register_topic(
                 cursor.has_refused = true;
             }
         }
+
         cursor.done += 1;
         if transaction.is_spent() {
             break;
         }
     }
+
     note_change_since(transaction, written);
     if cursor.skipped() < register.queues.len() { Outcome::More(cursor) } else { finished(limits, &cursor) }
 }
@@ -274,6 +286,7 @@ pub(super) fn register_topic(
 pub(super) fn delete_topic(transaction: &mut Transaction<'_>, delete: &DeleteTopic, mut cursor: Cursor) -> Outcome {
     let written = transaction.work().rows_written;
     let mut next = tables::set_from(transaction.state(), cursor.next.as_bytes());
+
     while let Some(set) = next {
         let brokers = tables::brokers(transaction.state(), &set);
         let is_meant = |cluster: &String| brokers.iter().any(|(_, broker)| broker.cluster == *cluster);
@@ -288,12 +301,14 @@ pub(super) fn delete_topic(transaction: &mut Transaction<'_>, delete: &DeleteTop
                 transaction.put(BROKERS, &key, &broker.encode_to_vec(), lease);
             }
         }
+
         cursor.done += 1;
         next = tables::set_from(transaction.state(), &tables::end_of(&set));
         if transaction.is_spent() {
             break;
         }
     }
+
     note_change_since(transaction, written);
     next.map_or_else(|| Outcome::Done(Response::default()), |next| Outcome::More(Cursor { next, ..cursor }))
 }
@@ -302,11 +317,13 @@ pub(super) fn delete_topic(transaction: &mut Transaction<'_>, delete: &DeleteTop
 pub(super) fn permit(transaction: &mut Transaction<'_>, permit: &SetWritePermission, mut cursor: Cursor) -> Outcome {
     /// The topics that are read at a time.
     const BATCH: usize = 32;
+
     let written = transaction.work().rows_written;
     let is_done = loop {
         let mut topics: Vec<_> =
             tables::topics(transaction.state(), &permit.set, &cursor.next).take(BATCH + 1).collect();
         let next = if topics.len() > BATCH { topics.pop() } else { None };
+
         for (topic, queues) in topics {
             let permissions = if permit.may_write { READ | WRITE } else { queues.permissions & !WRITE };
             if permissions != queues.permissions {
@@ -314,12 +331,14 @@ pub(super) fn permit(transaction: &mut Transaction<'_>, permit: &SetWritePermiss
             }
             cursor.done += 1;
         }
+
         let Some((next, _)) = next else { break true };
         cursor.next = next;
         if transaction.is_spent() {
             break false;
         }
     };
+
     note_change_since(transaction, written);
     let field = if permit.may_write { "addTopicCount" } else { "wipeTopicCount" };
     if is_done { Outcome::Done(Response::default().with(field, cursor.done)) } else { Outcome::More(cursor) }

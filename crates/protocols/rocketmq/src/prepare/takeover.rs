@@ -113,11 +113,13 @@ pub(super) fn report(context: &Context, transaction: &mut Transaction<'_>, repor
     let id = heard.id;
     let Some(mut set) = tables::replica_set(transaction.state(), name) else { return Response::default() };
     let before = set.clone();
+
     let living_at = live_replica(transaction.state(), name, id).map(|(_, address)| address.to_owned());
     let is_known = set.replicas.contains_key(&id) || set.takeover.is_some() && add(&mut set, id, address);
     if !is_known || living_at.as_ref().is_some_and(|known| known != address) {
         return Response::default();
     }
+
     let replica = set.replicas.get_mut(&id).expect("the set has this replica");
     replica.address.clone_from(address);
     if living_at.is_none() {
@@ -130,6 +132,7 @@ pub(super) fn report(context: &Context, transaction: &mut Transaction<'_>, repor
     if set.cluster.is_empty() {
         set.cluster.clone_from(cluster);
     }
+
     note_position(&mut set, heard, candidates);
     mark_alive(context, transaction, name, id, address, *timeout_milliseconds);
     if set != before {

@@ -58,6 +58,7 @@ pub(crate) fn of_sets(state: &State, names: &BTreeSet<String>, limit: usize) -> 
             };
             replicas.into_iter().map(replica).collect::<Vec<_>>()
         };
+
         let master = set.master_address();
         let replicas = json!({
             "masterBrokerId": master.map(|(id, _)| id),
@@ -69,6 +70,7 @@ pub(crate) fn of_sets(state: &State, names: &BTreeSet<String>, limit: usize) -> 
         });
         Some((name.clone(), replicas))
     };
+
     let table = Entries(|| names.iter().filter_map(described));
     Response::body_within(&json::object("replicasInfoTable", &table), limit)
 }

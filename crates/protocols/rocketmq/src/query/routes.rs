@@ -164,6 +164,7 @@ impl Routes {
             );
             return Ok(Response::refused(code::TOPIC_NOT_EXIST, remark));
         };
+
         let changes = tables::changes(state);
         let mut cache = self.cache.write().unwrap_or_else(PoisonError::into_inner);
         if cache.changes < changes {
@@ -177,6 +178,7 @@ impl Routes {
                 cache.bodies[usize::from(form.has_bare_ids)].insert(topic.to_owned(), Bytes::copy_from_slice(&body));
             cache.bytes += if before.is_none() { bytes } else { 0 };
         }
+
         Ok(Response { body, ..Response::default() })
     }
 
@@ -184,14 +186,17 @@ impl Routes {
         let sets = tables::sets(state);
         let mut route = Route::default();
         let mut exists = false;
+
         for set in &sets {
             if let Some(mapping) = tables::mapping(state, set, topic).and_then(|text| serde_json::from_slice(text).ok())
             {
                 route.topic_queue_mapping_by_broker.insert(set, mapping);
             }
+
             let Some(mut queues) = tables::queues(state, set, topic) else { continue };
             let Some(mut brokers) = broker_data(state, set) else { continue };
             exists = true;
+
             // The rows keep the permission, so all topics have it again as soon as a master registers.
             if brokers.enable_acting_master && !brokers.has_master() {
                 queues.permissions &= !WRITE;
@@ -199,6 +204,7 @@ impl Routes {
                     brokers.promote_slave();
                 }
             }
+
             if form.zone.is_some_and(|zone| brokers.has_master() && !brokers.is_in(zone)) {
                 continue;
             }
@@ -211,6 +217,7 @@ impl Routes {
                 write_queue_nums: queues.write,
             });
         }
+
         if self.tell_order {
             route.order_topic_conf = tables::setting(state, ORDER, topic);
         }

@@ -111,6 +111,7 @@ impl Reader<'_> {
         let mut text = Vec::new();
         read_whole(source, &mut text, VERSION_BYTES_MAX, "the version")?;
         self.version = json::read(&text).map_err(io::Error::other)?;
+
         for _ in 0..number(source)? {
             let length = number(source)?;
             read_start(source, &mut text, length, LINE_BYTES)?;
@@ -119,9 +120,11 @@ impl Reader<'_> {
             let unreadable = || "its queues and permissions are no integers of 32 bits".to_owned();
             self.show(name, Item::Topic(queues(numbers).ok_or_else(unreadable)))?;
         }
+
         // Filter servers are of RocketMQ 3 and 4. Brokers before 5.0 send nothing behind them.
         let length = number(source)?;
         read_start(source, &mut text, length, 0)?;
+
         let count = if source.fill_buf()?.is_empty() { 0 } else { number(source)? };
         for _ in 0..count {
             read_whole(source, &mut text, MAPPING_BYTES_MAX, "a static topic")?;
@@ -130,6 +133,7 @@ impl Reader<'_> {
             let name = serde_json::from_str(strict).map(|Mapping { topic }| topic.0).unwrap_or_default();
             self.show(&name, Item::Mapping(strict))?;
         }
+
         // The checksum of the stream stands at its end.
         io::copy(source, &mut io::sink()).map(drop)
     }

@@ -81,6 +81,7 @@ impl Registration {
             _ => Err(invalid(format!("the field {field} is missing or longer than 1024 bytes"))),
         };
         let optional = |field: &str| frame.field(field).map(|_| name(field)).transpose();
+
         let checksum: Option<i32> = frame.optional_number("bodyCrc32").map_err(invalid)?;
         let timeout: Option<i64> = frame.optional_number("heartbeatTimeoutMillis").map_err(invalid)?;
         let timeout = timeout.map_or(TIMEOUT_MILLISECONDS, |timeout| timeout.max(0).cast_unsigned());
@@ -95,6 +96,7 @@ impl Registration {
             timeout_milliseconds: timeout.clamp(TIMEOUT_MIN_MILLISECONDS, TIMEOUT_MAX_MILLISECONDS),
             ..Broker::default()
         };
+
         let id = frame.number::<i64>("brokerId").map_err(invalid)?.cast_unsigned();
         Ok(Registration {
             head: Register { set: name("brokerName")?, id, broker, ..Register::default() },
@@ -116,11 +118,13 @@ impl Registration {
             return Err("crc32 not match".to_owned());
         }
         let body = if is_compressed { Body::Compressed(body) } else { Body::Plain(strict(body)?) };
+
         let known = tables::brokers(state, &head.set);
         let speaks = defines_topics(&known, head.id, &head.broker);
         let prefix = tables::key(&head.set, &[]);
         let mut is_kept = vec![false; if deletes && speaks { tables::topic_count(state, &head.set) } else { 0 }];
         let mut key = prefix.clone();
+
         let mut has_news = false;
         let mut topics = 0;
         let mut mappings = 0;
@@ -133,6 +137,7 @@ impl Registration {
             if !is_kept.is_empty() && state.get(TOPICS, &key).is_some() {
                 is_kept[state.count(TOPICS, Bound::Included(&prefix), Bound::Excluded(&key))] = true;
             }
+
             let compares = speaks && !has_news;
             let cause = match item {
                 _ if !is_name(name) => "its name is empty, has a zero byte or is longer than 1024 bytes".to_owned(),
@@ -158,11 +163,13 @@ impl Registration {
         });
         head.broker.version = version.map_err(invalid)?;
         head.has_unreadable = left_out > 0;
+
         // As with the real server, a broker with static topics deletes none. Nor does a single topic: that is how brokers announce a
         // new one.
         if mappings > 0 || topics <= 1 + unmapped.len() || is_kept.iter().all(|is_kept| *is_kept) {
             is_kept = Vec::new();
         }
+
         let is_known = known.iter().any(|(id, broker)| (*id, broker) == (head.id, &head.broker));
         let is_repetition = is_known && !has_news && is_kept.is_empty();
         Ok(Checked { head, body, mappings, unmapped, is_kept, first_left_out, left_out, is_repetition })
@@ -191,6 +198,7 @@ impl Checked {
             count += 1;
             bytes = bytes + needed + TOPIC_BYTES;
         };
+
         // Mappings come first, so that no static topic has a route without its mapping.
         for takes_mappings in [true, false].into_iter().skip(usize::from(self.mappings == 0)) {
             let read = self.body.read(&mut |name, item| match item {
@@ -207,6 +215,7 @@ impl Checked {
             });
             read.expect("the first pass has read the same bytes");
         }
+
         let mut rows = state.prefix(TOPICS, &tables::key(&empty.set, &[]));
         for is_kept in &self.is_kept {
             if let Some((key, _)) = rows.next().filter(|_| !is_kept) {
@@ -215,6 +224,7 @@ impl Checked {
                 part.deleted.push(name.to_owned());
             }
         }
+
         send(Kind::Register(Register { is_partial: false, ..part }).into_request());
     }
 }

@@ -64,12 +64,14 @@ pub(super) async fn notify_of_masters(shared: &Arc<Shared>) {
     let mailbox = shared.member.mailbox();
     let mut messages = JoinSet::new();
     mailbox.watch(SETS, Interest::Prefix(Bytes::new()), 0);
+
     let mut told: BTreeMap<String, i32> = BTreeMap::new();
     let mut masters: BTreeMap<String, Master> = BTreeMap::new();
     for (name, set) in tables::replica_sets(&shared.member.view()) {
         masters.extend(Master::of(&set).map(|master| (name.clone(), master)));
         told.insert(name, set.master_epoch);
     }
+
     loop {
         let sets: Vec<(String, ReplicaSet)> = match mailbox.recv().await {
             Delivery::Changes { changes, .. } => {
@@ -84,16 +86,19 @@ pub(super) async fn notify_of_masters(shared: &Arc<Shared>) {
                 tables::replica_sets(&shared.member.view())
             }
         };
+
         for (name, set) in sets {
             if set.takeover.is_some() {
                 continue;
             }
             let former = Master::of(&set).and_then(|master| masters.insert(name.clone(), master));
             let former = former.filter(|former| former.may_hang(shared, &name, &set)).map(|former| former.address);
+
             // The epochs of a set that was deleted and made again begin anew.
             if told.insert(name.clone(), set.master_epoch) == Some(set.master_epoch) || set.master_epoch == 0 {
                 continue;
             }
+
             log_change(&name, &set);
             let message = message(&set);
             for address in recipients(shared, &shared.member.view(), &name, &set, former) {
@@ -103,6 +108,7 @@ pub(super) async fn notify_of_masters(shared: &Arc<Shared>) {
                 messages.spawn(tell(address, message.clone()));
             }
         }
+
         while messages.try_join_next().is_some() {}
     }
 }
@@ -154,6 +160,7 @@ fn recipients(
             || shared.heartbeats.hears(name, id) == Some(true)
             || former.as_ref() == Some(address)
     };
+
     let mut addresses: Vec<String> =
         living.filter_map(|(_, id, address, _)| knows_id(id, &address).then_some(address)).collect();
     addresses.extend(former.filter(|former| !is_taken(former)));

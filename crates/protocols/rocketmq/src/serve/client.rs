@@ -132,6 +132,7 @@ impl Client {
                 Err(TooLarge(bytes)) => needed = bytes,
             }
         }
+
         let client = Arc::clone(self);
         let query = Arc::new(query);
         let began = Instant::now();
@@ -142,6 +143,7 @@ impl Client {
                 let Ok(charge) = timeout(client.shared.settings.receive_timeout, reserved).await else {
                     return (client.out_of_memory(), None);
                 };
+
                 let query = Arc::clone(&query);
                 let member = client.member.clone();
                 let encode = move || query(&member.view(), charge.bytes()).map(|answer| (answer, Some(charge)));

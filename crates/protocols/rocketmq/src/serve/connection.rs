@@ -57,6 +57,7 @@ pub(super) async fn serve(shared: Arc<Shared>, connection: Connection) {
     if !frontend::wait_until_caught_up(address, &shared.member, &shared.stopping).await {
         return;
     }
+
     let client = Client::new(Arc::clone(&shared), &connection.meter);
     let mut state = ConnectionState {
         framed: FramedConnection::new(
@@ -70,6 +71,7 @@ pub(super) async fn serve(shared: Arc<Shared>, connection: Connection) {
         output: BytesMut::new(),
         waiting: JoinSet::new(),
     };
+
     match state.run().await {
         Ok(()) | Err(End::Closed(Closed::Lost(_))) => {}
         Err(end) => {
@@ -98,15 +100,18 @@ impl ConnectionState {
         let settings = &client.shared.settings;
         let mut idle_at = Instant::now() + settings.idle_timeout;
         let mut leave_at = None;
+
         loop {
             while self.waiting.len() < WAITING_MAX && self.take_frame().await? {}
             self.write(Bytes::new(), false).await?;
+
             let reads = self.waiting.len() < WAITING_MAX;
             let mut wake_at = idle_at;
             if !reads || self.framed.is_waiting() {
                 client.touch_all();
                 wake_at = idle_at.min(Instant::now() + TOUCH_PAUSE);
             }
+
             tokio::select! {
                 read = self.framed.read(), if reads => {
                     read?;
@@ -124,6 +129,7 @@ impl ConnectionState {
                 () = wait_for_shutdown(client.shared.stopping.clone()) => break,
             }
         }
+
         self.framed.discard_input();
         self.finish().await
     }
@@ -153,10 +159,12 @@ impl ConnectionState {
         if frame.is_answer() {
             return Ok(());
         }
+
         if charge.is_none() && !frame.body.is_empty() {
             // A request that waits must not keep the buffer of the connection.
             frame.body = Bytes::copy_from_slice(&frame.body);
         }
+
         self.framed.connection.meter.count_requests(1);
         let opaque = frame.opaque;
         let is_answered = frame.wants_answer();
@@ -185,6 +193,7 @@ impl ConnectionState {
                 }
             }
         };
+
         self.client.note_answer(&answer);
         if is_answered { self.put(opaque, answer, false).await } else { Ok(()) }
     }

@@ -109,21 +109,25 @@ fn heartbeat(client: &Client, view: &View, frame: &Frame) -> Result<Option<Reply
         let refusal = || Response::refused(code::CONTROLLER_INVALID_REQUEST, "Heart beat with empty brokerId");
         return if has_route { Ok(None) } else { Err(refusal()) };
     };
+
     let epoch: Option<i32> = optional(frame, "epoch")?;
     let max_offset = optional(frame, "maxOffset")?.unwrap_or(-1);
     let priority = optional(frame, "electionPriority")?.unwrap_or(DEFAULT_PRIORITY).into();
     let confirm_offset = optional(frame, "confirmOffset")?.unwrap_or(-1);
     let own_timeout = optional::<i64>(frame, "heartbeatTimeoutMills")?;
     let own_timeout = own_timeout.map_or(DEFAULT_TIMEOUT_MILLISECONDS, |timeout| timeout.max(0).unsigned_abs());
+
     let (Ok(id @ 1..), Some(set)) = (u64::try_from(id), tables::replica_set(view, &name)) else { return Ok(None) };
     let replica = set.replicas.get(&id);
     let waits = set.takeover.is_some();
     if replica.is_none() && !(waits && epoch.is_some()) {
         return Ok(None);
     }
+
     let heard = Candidate { set: name.clone(), id, epoch: epoch.unwrap_or(-1), max_offset, priority };
     let is_settled =
         shared.heartbeats.note(view, heard.clone()) >= Duration::from_millis(own_timeout) + LAST_NOTIFICATION_DELAY;
+
     let lowest = if waits { DEFAULT_TIMEOUT_MILLISECONDS } else { *TIMEOUT_MILLISECONDS.start() };
     let timeout_milliseconds = own_timeout.clamp(lowest, *TIMEOUT_MILLISECONDS.end());
     let is_routed_master = (tables::count_of_set(view, tables::BROKERS, &name) > 0)
@@ -131,12 +135,14 @@ fn heartbeat(client: &Client, view: &View, frame: &Frame) -> Result<Option<Reply
     let valid_for = heartbeat_validity(shared, timeout_milliseconds);
     let heartbeat = Heartbeat { id, max_offset, confirm_offset, is_routed_master, valid_for };
     shared.heartbeats.note_progress(view, &name, &set, heartbeat);
+
     let lease = tables::live_replica(view, &name, id).filter(|(lease, known)| {
         *known == address && view.lease(*lease).is_some_and(|lease| lease.ttl_milliseconds == timeout_milliseconds)
     });
     if let Some((lease, _)) = lease {
         client.touch(lease);
     }
+
     let is_reported = match replica {
         Some(replica) if waits => replica.reported.is_some_and(|reported| {
             reported.position == Some(Position::of(&heard)) && (reported.is_settled || !is_settled) && lease.is_some()
@@ -151,6 +157,7 @@ fn heartbeat(client: &Client, view: &View, frame: &Frame) -> Result<Option<Reply
     if is_reported && lease.is_some() && !may_follow {
         return Ok(None);
     }
+
     let candidates = shared.heartbeats.candidates(view, &name);
     let kind = if may_follow || !waits && lease.is_none() {
         Kind::ReplicaUp(ReplicaUp { set: name, id, address, timeout_milliseconds, candidates, objections })
@@ -259,11 +266,13 @@ fn elect(client: &Arc<Client>, frame: &Frame) -> Result<Reply, Response> {
     let id = optional::<i64>(frame, "brokerId")?.filter(|id| *id != -1);
     let id = id.map(|id| replica_id(id, code::CONTROLLER_ELECT_MASTER_FAILED)).transpose()?;
     let is_designated = frame.is_true("designateElect");
+
     let cause = match id {
         Some(id) if is_designated => format!("a tool chose replica {id}"),
         Some(id) => format!("replica {id} asked for a master"),
         None => "a tool asked for a master".to_owned(),
     };
+
     let client = Arc::clone(client);
     Ok(Reply::later(async move {
         let shared = &client.shared;
@@ -274,6 +283,7 @@ fn elect(client: &Arc<Client>, frame: &Frame) -> Result<Reply, Response> {
             let refusal = Response::refused(code::CONTROLLER_ELECT_MASTER_FAILED, remark);
             return logged(shared, &format!("{id} of set {set}"), refusal);
         }
+
         let view = shared.member.view();
         let objections = objections(shared, &view, &set);
         let candidates = shared.heartbeats.candidates(&view, &set);
@@ -294,6 +304,7 @@ async fn first_heartbeat(shared: &Shared, name: &str, id: u64, is_designated: bo
         }
         !is_designated && set.is_vacant() && set.in_sync.contains(&id) && shared.heartbeats.hears(name, id).is_none()
     };
+
     // A heartbeat to another member changes the row of the set.
     let changes = shared.member.mailbox();
     changes.watch(tables::SETS, Interest::Exact(name.to_owned().into()), 0);

@@ -23,17 +23,20 @@ const PAUSE: Duration = Duration::from_millis(250);
 /// Asks for an election in each set that needs one, and passes silent replicas to the failure detector. Runs on the leader.
 pub(super) async fn watch(shared: Arc<Shared>) {
     wait_for_first_set(&shared).await;
+
     let mut checks = JoinSet::new();
     loop {
         sleep(PAUSE).await;
         if shared.is_unconfirmed_leader() {
             continue;
         }
+
         let view = shared.member.view();
         while checks.try_join_next().is_some() {}
         if checks.is_empty() && !shared.settings.probe_after.is_zero() {
             check_heartbeats(&shared, &view, &mut checks);
         }
+
         for (name, set) in tables::replica_sets(&view) {
             if let Some(cause) = election_cause(&shared, &view, &name, &set) {
                 let objections = objections(&shared, &view, &name);

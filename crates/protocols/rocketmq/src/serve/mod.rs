@@ -75,6 +75,7 @@ pub(crate) fn serve(
 ) -> Serving {
     let address = listeners.first().and_then(|listener| listener.local_addr().ok());
     let address = address.expect("the program opens a port at least, and an open port has an address");
+
     let routes = Routes::new(&settings);
     let liveness = Liveness::new(&settings, member);
     // The member's own requests, such as elections, take turns with those of connections.
@@ -94,6 +95,7 @@ pub(crate) fn serve(
         address,
         stopping: shutdown,
     });
+
     Serving::new(run(Arc::clone(&shared), listeners, options), shared)
 }
 
@@ -103,6 +105,7 @@ async fn run(shared: Arc<Shared>, listeners: Vec<Listener>, options: AcceptOptio
         connected.notify_one();
         connection::serve(Arc::clone(&shared), connection)
     });
+
     // Only a connected broker refutes a suspicion, so an unused port needs no timer.
     let refute = async {
         connected.notified().await;
@@ -121,6 +124,7 @@ async fn run(shared: Arc<Shared>, listeners: Vec<Listener>, options: AcceptOptio
             previous_controllers::log_blocked_sets(&shared),
         )
     };
+
     tokio::select! {
         () = served => {}
         _ = background => {}

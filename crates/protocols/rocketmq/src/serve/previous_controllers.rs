@@ -94,6 +94,7 @@ pub(super) async fn import(shared: &Shared, names: &[String]) -> Problems {
         Ok(None) => return Problems::new(),
         Err(problem) => return Problems::from([(None, problem)]),
     };
+
     let mut problems = Problems::new();
     for (name, set) in sets.replicas_info_table.into_iter().filter(|(name, _)| names.contains(name)) {
         let in_sync: BTreeSet<u64> = set.in_sync_replicas.iter().map(|replica| replica.broker_id).collect();
@@ -106,6 +107,7 @@ pub(super) async fn import(shared: &Shared, names: &[String]) -> Problems {
             in_sync: in_sync.into_iter().collect(),
             in_sync_epoch: set.sync_state_set_epoch,
         };
+
         let refusal = if import.replicas.values().all(|address| is_name(address)) {
             decide(&shared.member, Kind::Import(import)).await.0.remark
         } else {
@@ -124,6 +126,7 @@ async fn ask_all(shared: &Shared, names: &[String]) -> Result<Option<Sets>, Stri
     let mut request = Frame::request(CONTROLLER_GET_SYNC_STATE_DATA);
     request.fields.insert(ASKED_BY_MEMBER.to_owned(), true.to_string());
     request.body = json::write(&names);
+
     let mut questions = JoinSet::new();
     for address in shared.settings.previous_controllers() {
         let address = address.to_owned();
@@ -135,6 +138,7 @@ async fn ask_all(shared: &Shared, names: &[String]) -> Result<Option<Sets>, Stri
             answer.map_err(|problem| format!("{address}: {problem}"))
         });
     }
+
     let mut problems = Vec::new();
     while let Some(Ok(answer)) = questions.join_next().await {
         match answer {
@@ -142,6 +146,7 @@ async fn ask_all(shared: &Shared, names: &[String]) -> Result<Option<Sets>, Stri
             Err(problem) => problems.push(problem),
         }
     }
+
     if problems.is_empty() {
         return Ok(None);
     }

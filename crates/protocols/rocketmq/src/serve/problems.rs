@@ -14,6 +14,7 @@ impl Shared {
         if !self.member.is_confirmed_leader() {
             return Vec::new();
         }
+
         let mut unrouted = MASTERS_WITHOUT_ROUTE.critical();
         let mut slaves = STALLED_SLAVES.warning();
         for (name, set) in tables::replica_sets(state) {
@@ -26,6 +27,7 @@ impl Shared {
                 }
             });
         }
+
         let mut full = FULL_DISKS.critical();
         let mut stalled = STALLED_DISKS.warning();
         let mut unresponsive = UNRESPONSIVE_MASTERS.warning();
@@ -37,6 +39,7 @@ impl Shared {
             };
             problem.add(|| name.clone());
         }
+
         [unrouted, slaves, full, stalled, unresponsive].map(Problem::local).into()
     }
 }

@@ -42,12 +42,14 @@ pub(super) fn reply(client: &Arc<Client>, view: &View, frame: &Frame) -> Reply {
         Ok(registration) => registration,
         Err(remark) => return Reply::Now(refused(frame.field("brokerAddr").unwrap_or_default(), remark)),
     };
+
     // The leader renews a lease only with a changed row, and new topics may come without one.
     renew(client, view, frame);
     let head = &registration.head;
     let set = head.set.clone();
     let address = head.broker.address.clone();
     let registering = Registering { client: Arc::clone(client), set, id: head.id, address };
+
     let deletes = client.shared.settings.delete_topics_with_registration;
     // A small body may delete many topics.
     let deletes_many = deletes && tables::topic_count(view, &head.set) > INLINE_DELETIONS_MAX;
@@ -58,17 +60,20 @@ pub(super) fn reply(client: &Arc<Client>, view: &View, frame: &Frame) -> Reply {
             Reply::Behind(Box::pin(registering.finish(outcome)))
         }));
     }
+
     let checked = match registration.check(view, deletes) {
         Ok(checked) => checked,
         Err(remark) => return Reply::Now(refused(&registering.address, remark)),
     };
     registering.log_left_out(&checked);
+
     let mut commands = Vec::new();
     if !checked.is_repetition {
         checked.commands(view, registering.command_bytes(), &mut |command| commands.push(command));
     } else if !routes::lacks_master(view, &registering.set, registering.id) {
         return registering.answer(view);
     }
+
     Reply::Behind(Box::pin(async move {
         let mut outcome = Ok(());
         for command in commands {
@@ -118,10 +123,12 @@ impl Registering {
         else {
             return Ok(());
         };
+
         self.log_left_out(&checked);
         if checked.is_repetition {
             return Ok(());
         }
+
         let share = self.client.member.share().clone();
         let command_bytes = self.command_bytes();
         let (sender, mut commands) = mpsc::channel(1);

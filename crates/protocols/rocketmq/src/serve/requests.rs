@@ -105,6 +105,7 @@ fn decode(client: &Arc<Client>, frame: &Frame) -> Reply {
     if let Some(reply) = controller::reply(client, &view, frame).or_else(|| read(client, &view, frame)) {
         return reply;
     }
+
     let kind = match frame.code {
         request::REGISTER_BROKER => return register::reply(client, &view, frame),
         request::GET_NAMESRV_CONFIG => return Reply::Now(configuration(&client.shared)),
@@ -131,6 +132,7 @@ fn decode(client: &Arc<Client>, frame: &Frame) -> Reply {
             Err(Response::refused(code::REQUEST_CODE_NOT_SUPPORTED, remark))
         }
     };
+
     with_leader(client, kind)
 }
 
@@ -163,6 +165,7 @@ fn read(client: &Arc<Client>, view: &View, frame: &Frame) -> Option<Reply> {
         let row_bytes = view.table_bytes(BROKERS) + view.table_bytes(TOPICS);
         client.read(view, row_bytes, move |state, limit| routes::topics(state, &listed, limit))
     };
+
     Some(match frame.code {
         request::GET_BROKER_CLUSTER_INFO => client.read(view, view.table_bytes(BROKERS), routes::clusters),
         request::GET_SYSTEM_TOPIC_LIST_FROM_NS => client.read(view, view.table_bytes(BROKERS), routes::system_topics),

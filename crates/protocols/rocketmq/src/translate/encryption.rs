@@ -26,17 +26,20 @@ fn word(settings: &SourceSettings, name: &str, words: [&'static str; 3], documen
 pub(super) fn translate(settings: &SourceSettings, document: &mut Document<'_>) {
     let mode = word(settings, MODE, ["permissive", "enforcing", "disabled"], document);
     let demand = word(settings, CLIENT_AUTH, ["none", "optional", "require"], document);
+
     if mode == "disabled" {
         for setting in [CERTIFICATE, KEY, AUTHORITIES, CLIENT_AUTH].iter().filter_map(|name| settings.get(name)) {
             document.remark(setting, &format!("ignored with {MODE}=disabled"));
         }
         return;
     }
+
     if settings.get(MODE).is_none() {
         document.remarks.push(format!(
             "{MODE} is not given, so clients may connect without TLS. If JAVA_OPT sets it, translate again with -D{MODE}=VALUE"
         ));
     }
+
     let (Some(certificate), Some(key)) = (settings.value(CERTIFICATE), settings.value(KEY)) else {
         if mode == "enforcing"
             || demand != "none"
@@ -50,17 +53,20 @@ pub(super) fn translate(settings: &SourceSettings, document: &mut Document<'_>) 
             "{CERTIFICATE} is not given, so clients with TLS fail. Name the file tls.properties too, or set rocketmq.tls_certificate"
         ));
     };
+
     document.put("rocketmq.tls_certificate", certificate);
     document.put("rocketmq.tls_key", key);
     if mode == "enforcing" {
         document.put("rocketmq.tls_mode", "required");
     }
+
     if !settings.value("tls.test.mode.enable").is_some_and(|value| value.eq_ignore_ascii_case("false")) {
         document.remarks.push(
             "tls.test.mode.enable is not false, so RocketMQ ignored the certificates and asked no client for one. Members use these settings"
                 .to_owned(),
         );
     }
+
     let authorities = clients(settings, demand, document);
     match authorities.filter(|_| demand == "require") {
         _ if mode != "enforcing" || document.members.len() < 2 => {}

@@ -34,22 +34,27 @@ fn list(settings: &SourceSettings, arguments: &Arguments, document: &mut Documen
     });
     let bound = bound.transpose()?;
     let (hosts, own) = hosts(arguments, controllers.as_ref(), bound.as_deref(), document)?;
+
     let stated = settings.get("listenPort").map(|setting| {
         let port = setting.value.parse().ok().filter(|port| *port > 0);
         port.ok_or_else(|| format!("{}: must be a port, 1 to 65535", setting.shown()))
     });
     let port = arguments.port.or(stated.transpose()?).unwrap_or(CLIENT_PORT);
+
     let (names, hosts): (Vec<&str>, Vec<&str>) = hosts.iter().map(|(name, host)| (&**name, &**host)).unzip();
     let servers = on_hosts(&hosts, port);
     let host = hosts[own];
     document.list_members(PROTOCOL_NAME, &servers, &names, own);
+
     let usual = if controllers.is_some() && is_loopback(host) { host } else { EVERY_INTERFACE };
     document.listen(PROTOCOL_NAME, &[bound.as_deref().map_or(usual, dual_stack)], servers[own].port);
     document
         .remarks
         .push("members.rocketmq serves as name server and as controller. Neither asks for a password".to_owned());
+
     document.ensemble =
         controllers.as_ref().and_then(|known| known.group.clone()).unwrap_or_else(|| PROTOCOL_NAME.to_owned());
+
     match controllers {
         Some(_) if encryption::is_enforced(settings) => document.remarks.push(
             "rocketmq.previous_controllers is not set, because members connect without TLS. Each broker set needs `mqadmin \
@@ -79,6 +84,7 @@ fn hosts(
             hosts.iter().position(|host| Some(host) == own.as_ref()).ok_or("--host must be one of --members")?;
         return Ok(((1..).map(|number| format!("m{number}")).zip(hosts).collect(), place));
     }
+
     if let Some(Controllers { all, own: place, .. }) = controllers {
         let mut hosts: Vec<_> = all.iter().map(|(name, address)| (name.clone(), address.host.clone())).collect();
         match own {
@@ -90,6 +96,7 @@ fn hosts(
         }
         return Ok((hosts, *place));
     }
+
     document.remarks.push(
         "the cluster has one member, because a name server does not know the others. For several, translate with --members".to_owned(),
     );
@@ -113,17 +120,20 @@ fn controllers(settings: &SourceSettings) -> Result<Option<Controllers>, String>
         }
         _ => false,
     };
+
     let signs = ["controllerType", "controllerDLegerPeers", "controllerDLegerSelfId", "jRaftInitConf"];
     let is_embedded =
         settings.value("enableControllerInNamesrv").is_some_and(|value| value.eq_ignore_ascii_case("true"));
     if !is_embedded && signs.iter().all(|name| settings.get(name).is_none()) {
         return Ok(None);
     }
+
     let (list, own, group) = if is_jraft {
         (needed("jRaftControllerRPCAddr")?, needed("jRaftServerId")?, "jRaftGroupId")
     } else {
         (needed("controllerDLegerPeers")?, needed("controllerDLegerSelfId")?, "controllerDLegerGroup")
     };
+
     let parts = |text: &str| -> Vec<String> {
         text.split([';', ',']).map(str::trim).filter(|part| !part.is_empty()).map(str::to_owned).collect()
     };
@@ -139,6 +149,7 @@ fn controllers(settings: &SourceSettings) -> Result<Option<Controllers>, String>
         let form = if is_jraft { "host:port" } else { "name-host:port" };
         all.push(named.ok_or_else(|| format!("{}: {part:?} is not {form}", list.named()))?);
     }
+
     let ids = if is_jraft {
         parts(&needed("jRaftInitConf")?.value)
     } else {
@@ -149,5 +160,6 @@ fn controllers(settings: &SourceSettings) -> Result<Option<Controllers>, String>
     }
     let place = ids.iter().position(|id| *id == own.value);
     let own = place.ok_or_else(|| format!("{}: must be one of {}", own.shown(), ids.join(", ")))?;
+
     Ok(Some(Controllers { group: settings.value(group).map(str::to_owned), all, own }))
 }

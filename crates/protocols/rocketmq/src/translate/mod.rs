@@ -65,6 +65,7 @@ fn read(arguments: &Arguments) -> Result<(SourceSettings, Vec<SourceSetting>), S
         let setting = SourceSetting { place: "-D".to_owned(), name: name.to_owned(), value: value.trim().to_owned() };
         settings.insert(keys::find(name).map_or(name, |(known, _)| known), setting);
     }
+
     let mut take = |path: &Path, settings: &mut SourceSettings| {
         let file = file(path)?;
         let is_embedded =
@@ -81,9 +82,11 @@ fn read(arguments: &Arguments) -> Result<(SourceSettings, Vec<SourceSetting>), S
         }
         Ok::<(), String>(())
     };
+
     for path in &arguments.files {
         take(path, &mut settings)?;
     }
+
     if let Some(named) = settings.get("tls.config.file").cloned() {
         let path = Path::new(&named.value);
         if !arguments.files.iter().any(|given| given.file_name() == path.file_name()) {
@@ -111,6 +114,7 @@ fn join(settings: &mut SourceSettings, name: &str, setting: &SourceSetting) -> R
 fn file(path: &Path) -> Result<SourceSettings, String> {
     let shown = path.display().to_string();
     let text = text::read(path).map_err(|problem| format!("{shown}: {problem}"))?;
+
     let mut settings = SourceSettings::default();
     let mut has_known = false;
     for (setting, is_read_so) in properties::read(&shown, &text) {
@@ -120,6 +124,7 @@ fn file(path: &Path) -> Result<SourceSettings, String> {
                 setting.named()
             ));
         }
+
         let known = keys::find(&setting.name);
         has_known |= known.is_some();
         if let Some((name, Permission(_))) = known
@@ -131,9 +136,11 @@ fn file(path: &Path) -> Result<SourceSettings, String> {
                 setting.named()
             ));
         }
+
         let name = known.map_or(setting.name.as_str(), |(known, _)| known).to_owned();
         settings.insert(&name, setting);
     }
+
     if !has_known && !settings.is_empty() {
         return Err(format!(
             "{shown}: no line is a setting of RocketMQ's name server or controller. Name their properties file"

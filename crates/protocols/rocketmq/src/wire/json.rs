@@ -198,6 +198,7 @@ fn bare_keys(body: &[u8], mut found: impl FnMut(std::ops::Range<usize>)) -> Resu
     let mut at = 0;
     let mut depth = 0_usize;
     let mut begins_key = false;
+
     while let Some(&byte) = body.get(at) {
         let start = at;
         at += 1;

@@ -62,6 +62,7 @@ pub(super) fn preview(topology: &Topology, observed: Option<&SetObservations>) -
         replicas.push(Replica { server, info: info(server), is_ready: is_able && !server.is_down });
     }
     replicas.sort_by(|one, other| one.rank().cmp(&other.rank()));
+
     let master = info(&topology.master);
     let rows = replicas.iter().map(|Replica { server, info, is_ready }| {
         Row::new(server.address.to_string())
@@ -75,12 +76,14 @@ pub(super) fn preview(topology: &Topology, observed: Option<&SetObservations>) -
             )
             .severity((!is_ready || server.is_lagging).then_some(Severity::Warning))
     });
+
     let refusal = topology.clone().request_failover().err().map(|refusal| reason(refusal).into());
     let mut notices = Vec::new();
     if refusal.is_none() {
         notices.push(if is_forced { Notice::warning(MASTER_DOWN) } else { choice(topology, &replicas) });
         notices.extend(observed.is_none().then(|| Notice::plain(NOT_OBSERVED)));
     }
+
     let tables = vec![Table::new("replicas", Text::new("Replicas", "从节点"), rows)];
     Preview { notices, tables, refusal, token: token(topology), ..Preview::default() }
 }

@@ -145,6 +145,7 @@ fn set_row(name: &[u8], topology: &Topology) -> Row {
         Phase::Promoting => "promoting",
         Phase::Reverting => "reverting",
     });
+
     Row::new(name)
         .severity(severity)
         .subject(String::from_utf8_lossy(name).into_owned())

@@ -255,6 +255,7 @@ impl Controller {
             id if id == topology.previous_replication_id => Some(History::Previous),
             _ => None,
         };
+
         let Some(upstream) = &info.upstream else {
             if self.successor() == Some(&replica.address) {
                 return Some(History::Current);
@@ -268,10 +269,12 @@ impl Controller {
                     || (reason == Reason::Restarted && replica.is_former_master));
             return known.or(is_last_resort.then_some(History::Unknown));
         };
+
         // A restored master has a new replication ID, which the row gets only at the end of the failover.
         if self.is_reverting() && of(&info.previous_replication_id) == Some(History::Current) {
             return Some(History::Current);
         }
+
         // A replica with the ID of the restarted master has copied it. Another unknown ID comes from a run that the row has missed.
         let has_other_id = self.restarted_master().is_some_and(|master| master.replication_id != info.replication_id);
         let has_copied = reason == Reason::Restarted && upstream.link != Link::NeverUp && !has_other_id;

@@ -13,6 +13,7 @@ impl Controller {
         let master = &self.topology().master;
         let address = &master.address;
         let observed = self.observed(&master.address)?;
+
         if let Some(evidence) = observed.death()
             && let Some(members) = self.quorum().refusal()
             && !self.topology().replicas.iter().any(|replica| self.is_linked_to_master(replica))
@@ -20,6 +21,7 @@ impl Controller {
         {
             return Some((Reason::Refused, format!("{evidence}, {members}")));
         }
+
         if self.is_master_overdue()
             && !self.awaits_witness()
             && let Some(members) = self.quorum().silence()
@@ -30,11 +32,13 @@ impl Controller {
                 format!("no answer from {address} and no data at its replicas for {milliseconds} ms, {members}{error}");
             return Some((Reason::Silent, evidence));
         }
+
         if self.is_master_given_up()
             && let Some(members) = self.quorum().silence()
         {
             return Some((Reason::Silent, format!("no answer from {address}, {members}; only replicas reach it")));
         }
+
         let info = &observed.sample.as_ref()?.info;
         if master.run_id.is_empty() {
             return None;
@@ -42,9 +46,11 @@ impl Controller {
         if info.run_id != master.run_id {
             return Some((Reason::Restarted, format!("{address} has run ID {}, not {}", info.run_id, master.run_id)));
         }
+
         if let Some(error) = observed.lasting_write_error(self.options().down_after).filter(|_| info.is_master()) {
             return Some((Reason::Unwritable, format!("{address} answers PING with {error}")));
         }
+
         let upstream = info.upstream.as_ref().filter(|_| !info.is_detached())?;
         // The promotion of the master is under way, and gets its time.
         let since = observed.replica_since?.max(if self.is_reverting() { self.stage().began } else { Duration::ZERO });

@@ -192,6 +192,7 @@ impl Controller {
         else {
             return Target::Lost("the target has left the set".to_owned());
         };
+
         let limit = if failover.reason() == Reason::Planned { self.options().catch_up_timeout } else { Duration::MAX };
         if observed.death().is_some() || observed.silence(self.now()) >= limit.min(self.options().down_after) {
             return Target::Lost(format!("the target {address} does not answer"));
@@ -199,6 +200,7 @@ impl Controller {
         if let Some(error) = &observed.denial {
             return Target::Lost(format!("the target {address} refuses this member: {error}"));
         }
+
         let Some(info) = observed.info() else { return Target::Unknown };
         let has_history = info.replication_id == failover.replication_id
             || (info.is_master() && info.previous_replication_id == failover.replication_id);

@@ -20,16 +20,19 @@ impl Controller {
             }
             return;
         }
+
         let Some(hello) = self.sentinels().announcement().cloned() else { return };
         let evidence = format!("Sentinel {} names {} in epoch {}", hello.sentinel, hello.master, hello.master_epoch);
         // Sentinels do not know a failover that has changed a role, so it must end first.
         if self.topology().is_changing_roles() {
             return;
         }
+
         self.repoint_demoted_master();
         if !self.leadership().is_idle() {
             return;
         }
+
         if self.topology().failover.is_some() {
             self.begin_abort(format!("other Sentinels manage the set: {evidence}"));
             self.abort();
@@ -60,6 +63,7 @@ impl Controller {
         let named =
             self.topology().servers().find(|server| server.address == hello.master || Some(&server.run_id) == run_id);
         let Some((named, info)) = named.and_then(|server| Some((server, self.info(server)?))) else { return };
+
         let mut records = Vec::new();
         if named.address != topology.master.address {
             // A Sentinel that missed failovers must not bring back an old master.
@@ -74,6 +78,7 @@ impl Controller {
             topology.switch_to(&named.address);
             topology.note_replication_id(&info.replication_id);
         }
+
         topology.epoch = self.topology().epoch.max(hello.master_epoch);
         if topology != *self.topology() {
             self.commit(topology, records);

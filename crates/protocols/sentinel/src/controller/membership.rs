@@ -55,6 +55,7 @@ impl Controller {
         self.note_links();
         let fault = self.health().fault().map(|fault| fault.since);
         let is_confirmed = fault.is_some_and(|since| self.are_replicas_heard(since, self.options().answer_wait()));
+
         let mut draft = Draft { topology: self.topology().clone(), records: Vec::new() };
         self.update_master(is_confirmed, &mut draft);
         draft.topology.replicas.clear();
@@ -65,16 +66,19 @@ impl Controller {
         for address in self.newcomers() {
             self.admit(address, &mut draft);
         }
+
         // The flag is committed before the first command, and ends after the last server has dropped the setting.
         let is_lifted = |server| self.info(server).is_some_and(|info| !info.is_fenced);
         draft.topology.has_fence =
             self.options().fence || (self.topology().has_fence && !self.topology().servers().all(is_lifted));
+
         self.note_outside_replicas(&mut draft.topology);
         self.note_rewrites(&mut draft);
         self.note_ips(&mut draft.topology);
         if draft.topology.held().next().is_none() {
             draft.topology.provisional = None;
         }
+
         if draft.topology != *self.topology() {
             self.commit(draft.topology, draft.records);
         }
@@ -141,6 +145,7 @@ impl Controller {
                 topology.note_replication_id(&info.replication_id);
             }
         }
+
         let master = &mut topology.master;
         let has_answered = observed.info().is_some_and(|info| info.write_error.is_none()) || observed.denial.is_some();
         let is_alive = observed.silent_since.map_or(has_answered, |since| self.health().progress_at() > Some(since));
@@ -238,16 +243,19 @@ impl Controller {
             replica.priority = Some(upstream.priority);
             replica.is_hidden = upstream.is_hidden;
         }
+
         if self.has_linked_unseen(replica) {
             replica.is_stale = false;
             replica.has_missed_restart = false;
         }
         replica.has_missed_restart |= self.is_left_behind(replica);
+
         if self.healthy_master().is_none() || self.topology().is_changing_roles() {
             return;
         }
         replica.has_late_clients = self.has_late_clients(replica);
         replica.is_lagging = observed.progress.is_lagging.unwrap_or(replica.is_lagging);
+
         if info.is_some_and(|info| self.is_replicating(info)) {
             replica.is_stale = false;
             replica.has_missed_restart = false;
@@ -259,6 +267,7 @@ impl Controller {
             }
             return;
         }
+
         replica.is_unlinked |= info.is_some() && !replica.needs_repoint && self.has_master_outlived_link(replica);
         replica.is_stale |= self.unlinked_time(replica, observed) > self.options().stale_after();
     }
@@ -302,6 +311,7 @@ impl Controller {
         if info.run_id == topology.master.run_id || !(is_replica || self.announced_newcomer() == Some(&address)) {
             return;
         }
+
         let is_full = topology.replicas.len() >= self.options().replicas_max;
         let twin = topology.replicas.iter().position(|replica| replica.run_id == info.run_id);
         if twin.is_some() || is_full {
@@ -314,6 +324,7 @@ impl Controller {
             let action = format!("forgot the replica {}", topology.replicas.remove(index).address);
             records.push(Record::routine(action, &format!("it is down, and {address} takes its place")));
         }
+
         records.push(Record::routine(format!("added the replica {address}"), "it replicates with the set"));
         let upstream = info.upstream.as_ref();
         topology.replicas.push(Server {

@@ -62,6 +62,7 @@ impl Controller {
                 rule(self);
             }
         }
+
         if let (None, Some(members)) = (&self.obstacle, self.quorum().disagreement()) {
             self.obstacle = Some(format!("the master does not answer, but no majority confirms that: {members}"));
         }

@@ -216,6 +216,7 @@ impl Observed {
         self.refusals = if reply == Reply::Refused { self.refusals.saturating_add(1) } else { 0 };
         self.denial = None;
         self.last_asked = pending.turn;
+
         match reply {
             Reply::Answered { connection: number, info, error, is_foreign } => {
                 if self.sample.is_none() || self.silence(now) > options.down_after / 2 {

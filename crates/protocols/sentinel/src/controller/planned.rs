@@ -34,15 +34,18 @@ impl Controller {
         if self.stage().abort.is_some() {
             return self.abort();
         }
+
         let master = self.topology().master.address.clone();
         let pause = self.done(&master, &self.pause()).map(|done| (done.offset, done.error.clone()));
         // Writes must not wait for a slow replica that is not chosen.
         if pause.is_none() && !self.are_replicas_heard(self.stage().turn, self.options().answer_wait()) {
             return;
         }
+
         let candidates = self.candidates(Reason::Planned);
         let (Some(best), Some(_)) = (candidates.ranked.first(), self.healthy_master()) else { return };
         let Some((offset, error)) = pause else { return self.send(&master, self.pause()) };
+
         if best.info.applied_offset() >= offset {
             let pause = error.map_or("paused writes".to_owned(), |error| format!("rejected the pause ({error})"));
             let evidence = format!("{master} {pause} at offset {offset}; {}", candidates.evidence());
@@ -65,10 +68,12 @@ impl Controller {
             Target::Unknown => return,
             Target::Intact(address, target) => (address, target),
         };
+
         let Some(done) = self.done(&master, &Command::Demote) else { return self.send(&master, Command::Demote) };
         if let Some(error) = &done.error {
             return self.revert(&format!("{master} rejects its demotion: {error}"));
         }
+
         let Some(info) = self.info(&self.topology().master) else { return };
         if !info.is_detached() {
             self.revert(&format!("another client changed the role of {master}"));

@@ -19,6 +19,7 @@ impl Controller {
         if !self.is_in_charge() || self.topology().is_changing_roles() || self.healthy_master().is_none() {
             return;
         }
+
         let repoint = Command::Repoint(self.topology().master.address.clone());
         let mut queue = Vec::new();
         for replica in self.topology().replicas.clone() {
@@ -32,11 +33,13 @@ impl Controller {
                 queue.push(replica.address);
             }
         }
+
         for address in queue {
             if self.synchronizations(&repoint) < self.options().parallel_syncs.max(1) {
                 self.send(&address, repoint.clone());
             }
         }
+
         if self.topology().has_fence && self.topology().failover.is_none() {
             self.repair_fence();
         }

@@ -229,15 +229,18 @@ impl Connection {
             requests.insert(0, vec!["MULTI".to_owned()]);
             requests.push(vec!["EXEC".to_owned()]);
         }
+
         let mut pipeline = Pipeline::new(access);
         let afterwards = command.afterwards();
         requests.iter().chain(&afterwards).for_each(|words| pipeline.push(words));
         pipeline.push(&["INFO"]);
+
         let mut replies = self.exchange(&pipeline).await?;
         let mut info = self.examine(&replies.pop().expect("each request has a reply"), access).await?;
         let rewrite =
             afterwards.iter().zip(&replies[requests.len()..]).find(|(words, _)| **words == ["CONFIG", "REWRITE"]);
         info.rewrite = rewrite.map(|(_, reply)| reply.as_error().map_or(Ok(()), |error| Err(access.shown(error))));
+
         let counted = &replies[..requests.len()];
         let results = counted.last().and_then(Value::as_array).unwrap_or_default();
         let errors = counted.iter().chain(results).filter_map(Value::as_error).map(|error| access.shown(error));

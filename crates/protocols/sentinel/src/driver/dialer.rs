@@ -90,6 +90,7 @@ impl Dialer {
         if slot.0.is_some() {
             return Ok(());
         }
+
         let scope = Scope::current();
         let half = scope.as_ref().map_or(usize::MAX, |scope| scope.connections.limit() / 2);
         let permit = Arc::clone(&self.connections).try_acquire_owned().ok();
@@ -105,6 +106,7 @@ impl Dialer {
                 "too many connections to servers: the limit is {limit}. Raise {keys}"
             )));
         };
+
         let admit = |scope: Arc<Scope>| {
             scope.connections.admit().ok_or_else(|| LinkError::Denied(scope.connections.refusal(scope.name)))
         };
@@ -186,6 +188,7 @@ impl Dialer {
             } else {
                 TcpStream::connect(target).await
             };
+
             match connected {
                 // TCP connects a socket with itself if the system gives it the closed port that it dials.
                 Ok(socket) if socket.local_addr().is_ok_and(|own| own == target) => {}

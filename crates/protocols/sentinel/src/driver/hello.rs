@@ -60,6 +60,7 @@ impl Listener {
         loop {
             let known = sources.wait_for(|sources| !sources.servers.is_empty()).await.map(|known| known.clone());
             let Ok(known) = known else { return };
+
             match self.subscribe_anywhere(&known, &mut next, &mut slot).await {
                 Ok((server, connection)) => {
                     self.error.send_replace(None);
@@ -112,6 +113,7 @@ impl Listener {
                 Ok(Err(error)) => (error.to_string(), false),
                 Err(_) => (format!("no reply within {} ms", self.subscribe_timeout.as_millis()), false),
             };
+
             if failure.is_forbidden {
                 failure = Failure { text: format!("{server}: {error}"), is_forbidden };
             }

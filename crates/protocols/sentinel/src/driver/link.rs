@@ -91,6 +91,7 @@ impl ServerLink {
             let (info, error) = connection.run(command, &job.access).await?;
             return Ok((*number, info, error));
         }
+
         let mut connection = if let Some((open, _)) = self.connection.take().filter(|(_, used)| *used == job.access) {
             open
         } else {
@@ -103,6 +104,7 @@ impl ServerLink {
         if connection.lookup_error.is_some() && self.dialer.resolves_again(&self.address).await {
             connection.lookup_error = None;
         }
+
         let number = connection.number;
         let info = connection.info(&job.access).await?;
         self.connection = Some((connection, Arc::clone(&job.access)));

@@ -42,6 +42,7 @@ pub(super) fn info(text: &str) -> Result<Info, &'static str> {
         Some("slave") => Some(upstream(&fields)?),
         _ => return Err("role"),
     };
+
     // Zeros stand for no ID, and would make unrelated servers look related.
     let id = |name| fields.get(name).and_then(word).filter(|id| id.bytes().any(|digit| digit != b'0'));
     let number = |name| fields.get(name).and_then(offset);
@@ -51,6 +52,7 @@ pub(super) fn info(text: &str) -> Result<Info, &'static str> {
         (None, Some(0)) => Loaded::Nothing,
         (None, Some(_)) => Loaded::Snapshot,
     };
+
     Ok(Info {
         run_id,
         uptime: Duration::from_secs(number("uptime_in_seconds").unwrap_or(0)),

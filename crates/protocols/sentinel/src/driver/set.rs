@@ -50,6 +50,7 @@ struct SetDriver {
 /// Runs the controller of a set, from the committed row. `changed` tells of a newer row. Ends only after a panic.
 pub(super) async fn run(mut term: Term, name: Vec<u8>, row: ReplicaSet, changed: Arc<Notify>) {
     term.dialer = term.dialer.for_set(&row.topology);
+
     let (inputs, queue) = mpsc::channel(INPUTS_MAX);
     let (sources, known_sources) = watch::channel(Sources::default());
     let mut tasks = JoinSet::new();
@@ -57,6 +58,7 @@ pub(super) async fn run(mut term: Term, name: Vec<u8>, row: ReplicaSet, changed:
     let listener =
         Listener { dialer: term.dialer.clone(), inputs: inputs.clone(), error, subscribe_timeout: SUBSCRIBE_TIMEOUT };
     tasks.spawn(listener.run(known_sources));
+
     let options = term.options(&row);
     let began = Instant::now();
     let driver = SetDriver {

@@ -51,6 +51,7 @@ fn apply_one(options: &mut SetOptions, option: &str, value: &[u8]) -> Result<Str
         let number = parse_integer(value).and_then(|number| u64::try_from(number).ok());
         number.filter(|number| range.contains(number)).ok_or_else(invalid)
     };
+
     match option.to_ascii_lowercase().as_str() {
         "down-after-milliseconds" => options.down_after_milliseconds = number(1..=NUMBER_MAX)?,
         "failover-timeout" => options.failover_timeout_milliseconds = number(1..=NUMBER_MAX)?,

@@ -56,6 +56,7 @@ pub(super) fn monitor(writer: &mut Writer<'_, '_>, limits: Limits, name: &[u8], 
         return Err(Value::error("ERR Invalid port number."));
     }
     let name = check_name(name).map_err(|rule| Value::error(format!("ERR {rule}")))?;
+
     let state = writer.transaction.state();
     if let Some(set) = tables::replica_set(state, name.as_bytes()) {
         let is_repeated = set.topology.master.address == master && set.options.quorum == quorum;
@@ -64,6 +65,7 @@ pub(super) fn monitor(writer: &mut Writer<'_, '_>, limits: Limits, name: &[u8], 
     if let Some(other) = tables::other_set_at(state, name.as_bytes(), &master) {
         return Err(Value::error(format!("ERR {master} belongs to the set {other}: remove that set first")));
     }
+
     if state.len(SETS) >= limits.sets {
         let limit = limits.sets;
         return Err(Value::over_limit(
@@ -71,6 +73,7 @@ pub(super) fn monitor(writer: &mut Writer<'_, '_>, limits: Limits, name: &[u8], 
             format!("ERR too many sets: the limit is sentinel.sets = {limit}. Remove a set, or raise the limit"),
         ));
     }
+
     let evidence = format!("master {master}");
     let set = ReplicaSet {
         topology: Topology::new(writer.context.random, master),

@@ -75,6 +75,7 @@ impl Shared {
             "slaves" => "replicas",
             verb => verb,
         };
+
         Answer::Reply(match (verb, arguments) {
             // redis-py asks its next Sentinel only after a connection error, and counts LOADING as one.
             ("get-master-addr-by-name" | "masters" | "master" | "replicas", _) if self.member.status().is_behind() => {

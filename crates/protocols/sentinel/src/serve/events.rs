@@ -107,6 +107,7 @@ impl Shared {
         let name = &self.settings.lock_set;
         let view = self.member.view();
         let status = self.member.status();
+
         if view.get(SETS, name.as_bytes()).is_some() {
             *last = None;
         } else if status.leader.is_some() || last.is_none() {
@@ -122,6 +123,7 @@ impl Shared {
             }
             *last = newest;
         }
+
         let voters = status.members.iter().filter(|member| member.voter).count() as u64;
         let options = SetOptions::new(voters / 2 + 1, self.settings.down_after_milliseconds());
         last.clone().map(|topology| ReplicaSet { topology, options, ..ReplicaSet::default() })

@@ -89,6 +89,7 @@ pub(super) fn master(
         ("disconnected", is_down),
         ("failover_in_progress", topology.failover.is_some()),
     ]);
+
     let mut fields = Fields::common(set, name, &topology.master, &flags, observed);
     if let Some(failover) = &topology.failover {
         let state = match failover.phase() {
@@ -98,6 +99,7 @@ pub(super) fn master(
         };
         fields = fields.text("failover-state", state);
     }
+
     let mode = match topology.mode() {
         Mode::Listening => "listening",
         Mode::Active => "active",
@@ -124,6 +126,7 @@ pub(super) fn replica(set: &ReplicaSet, replica: &Server, observations: Option<&
     // Clients must not read the data of a held server.
     let is_down = replica.is_down || replica.held.is_some();
     let flags = flags([("s_down", is_down), ("slave", true), ("disconnected", is_disconnected)]);
+
     let is_linked =
         !(is_disconnected || replica.is_unlinked || replica.is_stale || replica.needs_repoint || master.is_down);
     let upstream = observed.and_then(|observed| observed.info.as_ref()?.upstream.as_ref());
@@ -131,6 +134,7 @@ pub(super) fn replica(set: &ReplicaSet, replica: &Server, observations: Option<&
         Some(Link::DownFor(time)) => time.as_millis(),
         _ => 0,
     };
+
     let fields = Fields::common(set, replica.address.to_string().as_bytes(), replica, &flags, observed)
         .reported("slave", observed)
         .number("master-link-down-time", link_down_milliseconds)

@@ -58,6 +58,7 @@ pub(crate) fn start(
         member: member.clone(),
         shutdown: shutdown.clone(),
     });
+
     let shared = Arc::new(Shared {
         // The requests of controllers take turns with those of connections.
         member: member.connection(PROTOCOL),
@@ -70,6 +71,7 @@ pub(crate) fn start(
         feed: Feed::new(member.mailbox()),
         lock_topology: Mutex::default(),
     });
+
     Serving::new(run(Arc::clone(&shared), incoming, shutdown), shared)
 }
 

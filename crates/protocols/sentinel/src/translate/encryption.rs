@@ -42,17 +42,20 @@ pub(super) fn translate(lines: &[Line], settings: &SourceSettings, document: &mu
         document.remarks.extend(unused.map(|(_, setting)| format!("{}: no effect: TLS is off", setting.named())));
         return Ok(());
     }
+
     if let Some(line) = lines.iter().find(|line| line.name.ends_with("key-file-pass")) {
         return Err(format!(
             "{}: members read no encrypted key. Decrypt it with `openssl pkey`, and remove the line",
             line.named()
         ));
     }
+
     let directory = lines.iter().rfind(|line| line.name == "dir").map(Line::single).transpose()?;
     let files = Files { settings, directory: directory.map(|setting| setting.value).unwrap_or_default() };
     if let Some(folder) = settings.get("tls-ca-cert-dir") {
         document.remark(folder, &format!("not supported: members trust only {AUTHORITIES}"));
     }
+
     if encrypted.is_some() {
         clients(&files, plain.is_some(), document)?;
     }

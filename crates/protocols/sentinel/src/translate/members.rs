@@ -95,6 +95,7 @@ fn own_host(
     if let Some(host) = arguments.host.as_deref().or(settings.value("sentinel announce-ip")) {
         return machine(host);
     }
+
     let specific = || bound.iter().filter(|host| !is_any(host));
     if known.is_empty() || !known.iter().all(Address::is_loopback) {
         match specific().filter(|host| !is_loopback(host)).collect::<Vec<_>>()[..] {
@@ -108,6 +109,7 @@ fn own_host(
             }
         }
     }
+
     let host = specific().find(|host| is_loopback(host)).map_or(LOOPBACK_HOST, String::as_str);
     document.remarks.push(format!("members.sentinel is on {host}. Clients on other machines need --host"));
     Ok(host.to_owned())
@@ -151,6 +153,7 @@ fn listened_hosts<'a>(
     let preferred = [every, own].into_iter().find(|wanted| bound.iter().any(|host| host == wanted));
     let other = || bound.iter().find(|host| !is_loopback(host)).or(bound.first()).map(String::as_str);
     let mut hosts = vec![preferred.or_else(other).unwrap_or(every)];
+
     for host in bound {
         let main = hosts[0];
         let is_covered = is_any(main) && (main.starts_with('[') || !host.starts_with('['));
@@ -164,6 +167,7 @@ fn listened_hosts<'a>(
             hosts.push(host);
         }
     }
+
     if is_protected && !hosts.iter().all(|host| is_loopback(host)) {
         document.remarks.push(
             "protected-mode is on and there is no password, so listen.sentinel is open to this machine only".to_owned(),

@@ -89,24 +89,30 @@ pub(crate) fn translate(arguments: &Arguments, schema: &dyn Schema) -> Result<St
     if arguments.sets {
         return sets::commands(&sets);
     }
+
     let mut settings = SourceSettings::default();
     for line in lines.iter().filter(|line| SINGLE.contains(&line.name.as_str())) {
         settings.insert(&line.name, line.single()?);
     }
+
     let mut document = Document::new(schema, &settings);
     NAME.clone_into(&mut document.ensemble);
     "/var/lib/conclave".clone_into(&mut document.data);
+
     let has_password = users::translate(&lines, &settings, &mut document)?;
     members::translate(&lines, &settings, arguments, has_password, &mut document)?;
     encryption::translate(&lines, &settings, &mut document)?;
+
     let has_remote_peers =
         document.members.len() > 1 && document.members.iter().any(|member| !member.peer.is_loopback());
     if has_password && has_remote_peers && !document.has("peers.tls_certificate") {
         document.require_peer_tls("The Sentinels demanded a password of each other");
     }
+
     if let Some(setting) = settings.get("maxclients") {
         document.set("sentinel.connections", &setting.value, setting);
     }
+
     sets::describe(&sets, &schema.default_value("sentinel.lock_set"), &mut document);
     name_the_others(&lines, &mut document);
     document.finish()

@@ -51,6 +51,7 @@ pub(super) fn read(lines: &[Line]) -> Result<BTreeMap<String, Set>, String> {
             return Err(format!("{}: the set {name} has two such lines. Remove one", line.named()));
         }
     }
+
     for line in lines {
         if SCRIPTS.contains(&line.name.as_str()) {
             return Err(format!(

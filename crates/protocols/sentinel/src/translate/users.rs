@@ -54,6 +54,7 @@ pub(super) fn translate(
         let name = DEFAULT_USER.to_owned();
         users.push(User { named, name, is_on: true, needs_password: false, has_all_commands: true });
     }
+
     users.retain(|user| user.is_on);
     users.sort_by_key(|user| (!user.has_all_commands, user.name != DEFAULT_USER));
     let Some((kept, others)) = users.split_first().filter(|(user, _)| user.has_all_commands) else {
@@ -62,11 +63,13 @@ pub(super) fn translate(
                 .to_owned(),
         );
     };
+
     for user in others {
         let remark =
             format!("{}: not supported: a member has one user. Clients must log in as {}", user.named, kept.name);
         document.remarks.push(remark);
     }
+
     let is_default = kept.name == DEFAULT_USER;
     if is_default && !kept.needs_password && password.is_none() {
         document.remarks.push(
@@ -74,6 +77,7 @@ pub(super) fn translate(
         );
         return Ok(false);
     }
+
     if !is_default {
         document.put("sentinel.user", &kept.name);
     }

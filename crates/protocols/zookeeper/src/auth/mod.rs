@@ -69,6 +69,7 @@ pub(crate) fn resolve(sent: &[Access], identities: &[Identity]) -> Result<Vec<Ac
         if !seen.insert(access) {
             continue;
         }
+
         let before = resolved.len();
         let Identity { scheme, id } = &access.identity;
         match scheme.as_str() {
@@ -89,11 +90,13 @@ pub(crate) fn resolve(sent: &[Access], identities: &[Identity]) -> Result<Vec<Ac
             IP if Network::parse(id).is_some() => resolved.push(access.clone()),
             _ => return Err(Code::InvalidAcl),
         }
+
         bytes += resolved[before..].iter().map(Access::bytes).sum::<usize>();
         if bytes > LIST_BYTES_MAX {
             return Err(Code::InvalidAcl);
         }
     }
+
     if resolved.is_empty() { Err(Code::InvalidAcl) } else { Ok(resolved) }
 }
 

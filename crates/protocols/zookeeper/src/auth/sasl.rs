@@ -70,9 +70,11 @@ impl Exchange {
         if !matches!(part("qop"), "" | "auth") || part("realm") != REALM {
             return Step::Refused("the answer wants another realm or protection");
         }
+
         let user = part("username");
         let Some(passwords) = users.get(user) else { return Step::Refused("there is no such user") };
         self.known_user = Some(user.to_owned());
+
         let expected = |password: &str, method: &str| {
             let mut first = md5(format!("{user}:{REALM}:{password}").as_bytes()).to_vec();
             first.extend_from_slice(format!(":{}:{}", self.nonce, part("cnonce")).as_bytes());
@@ -86,10 +88,12 @@ impl Exchange {
         let fits =
             |password: &&String| is_equal(part("response").as_bytes(), expected(password, "AUTHENTICATE").as_bytes());
         let Some(password) = passwords.iter().find(fits) else { return Step::Refused("the password is wrong") };
+
         // Nobody may act in another's name.
         if !part("authzid").is_empty() && part("authzid") != user {
             return Step::Refused("the answer asks to act for another user");
         }
+
         Step::Proven(Identity::new(SASL, user), format!("rspauth={}", expected(password, "")).into_bytes())
     }
 }

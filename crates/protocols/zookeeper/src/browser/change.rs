@@ -123,6 +123,7 @@ fn plan(rights: &Rights<'_>, change: &Change, limit: usize) -> BrowseResult<Plan
             if folder::count(rights, path)? != *count {
                 return Err(changed());
             }
+
             if let Some(body) = folder::whole_request(rights, path, limit)? {
                 return Ok(Plan::Request(Kind::DeleteFolder, body));
             }
@@ -131,6 +132,7 @@ fn plan(rights: &Rights<'_>, change: &Change, limit: usize) -> BrowseResult<Plan
         }
         Change::Act { .. } => return Err(BrowseError::not_found("action")),
     };
+
     let body = multi.finish();
     check_size(body.len(), limit)?;
     Ok(Plan::Request(kind, body))

@@ -27,6 +27,7 @@ pub(super) fn search(
     let (oldest, newest) = revisions.into_inner();
     let oldest = oldest.max(state.compacted_of(NODES));
     let mut last = newest.min(state.revision());
+
     let mut window = 1_u64;
     let mut cost = 0;
     while last >= oldest {
@@ -43,9 +44,11 @@ pub(super) fn search(
                 found.push(change.to_change(revision));
             }
         }
+
         if found.into_iter().rev().try_for_each(&mut visit).is_break() {
             return None;
         }
+
         last = first.checked_sub(1)?;
         window = window.saturating_mul(2);
     }

@@ -175,6 +175,7 @@ impl<'a> Lister<'a> {
         let start = &self.query.start[..];
         let newest = tree.node(parent).map_or(u64::MAX, |node| tree.children_modified(parent, &node));
         let mut keys = BTreeSet::new();
+
         let children = path::children_prefix(parent);
         let below = path::deep_prefix(parent);
         // The key of the child that a deleted node is or that it was a child of, and the mark in the second case.
@@ -183,6 +184,7 @@ impl<'a> Lister<'a> {
             let end = rest.iter().position(|byte| matches!(byte, 0 | b'/')).filter(|end| rest[*end] == 0)?;
             Some(([&children[..], &rest[..end]].concat(), Some(FOLDER_MARK)))
         };
+
         let is_wanted = |change: &ChangeRef<'_>| {
             change.after.is_none() && (change.key.starts_with(prefix) || change.key.starts_with(self.scan.prefix()))
         };
@@ -195,6 +197,7 @@ impl<'a> Lister<'a> {
             }
             ControlFlow::Continue(())
         };
+
         let rest = feed::search(state, self.rights.readable_from(parent)..=newest, feed::COST_MAX, is_wanted, collect);
         (keys, rest.map(|_| ONLY_NEWEST))
     }

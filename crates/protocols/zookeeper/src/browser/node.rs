@@ -38,6 +38,7 @@ pub(super) fn read(shared: &Shared, rights: &Rights<'_>, path: &str) -> BrowseRe
     let tree = rights.tree();
     let node = tree.node(path).ok_or_else(|| BrowseError::not_found("node"))?;
     rights.require_read(path)?;
+
     let stat = tree.stat(path, &node);
     let owner = Some(node.owner()).filter(|owner| *owner != LeaseId::NONE);
     let mut entry = Entry {
@@ -59,6 +60,7 @@ pub(super) fn read(shared: &Shared, rights: &Rights<'_>, path: &str) -> BrowseRe
     if let Kind::Ttl(milliseconds) = node.value.kind {
         entry = entry.field("ttl_milliseconds", milliseconds);
     }
+
     entry.tables.extend(owner.and_then(|owner| sessions::owner(shared, rights, owner)));
     entry.tables.extend(sessions::watchers(shared, rights, path));
     Ok(entry)

@@ -27,6 +27,7 @@ pub(crate) fn write(shared: &Shared, page: &mut MetricsPage) {
             page.single(name, "gauge", help(name), value);
         }
     }
+
     let refused = shared.counters.quota_errors();
     page.head(QUOTA_ERRORS, "counter", help(QUOTA_ERRORS));
     if refused.is_empty() {
@@ -35,6 +36,7 @@ pub(crate) fn write(shared: &Shared, page: &mut MetricsPage) {
     for (namespace, count) in refused {
         page.line(QUOTA_ERRORS, &label("key", &namespace), count);
     }
+
     for summary in summaries(shared) {
         let name = summary.name;
         page.head(name, "summary", help(name));
@@ -66,6 +68,7 @@ fn monitored(shared: &Shared) -> Vec<(&'static str, String)> {
     let count = |counter: &AtomicU64| counter.load(Ordering::Relaxed).to_string();
     let Latency { min, average, max, .. } = counters.stats.latency();
     let Sizes { min: smallest, max: largest, last } = counters.stats.sizes();
+
     let mode = mode(shared);
     let mut lines = vec![("version", VERSION.to_owned()), ("server_state", mode.to_owned())];
     match mode {
@@ -74,6 +77,7 @@ fn monitored(shared: &Shared) -> Vec<(&'static str, String)> {
         "observer" => lines.push(("peer_state", "observing - broadcast".to_owned())),
         _ => {}
     }
+
     let (sessions, ephemerals) = sessions_and_ephemerals(&view);
     let connected = shared.connected();
     let plain = connected.iter().filter(|client_info| !client_info.is_secure).count();
@@ -106,6 +110,7 @@ fn monitored(shared: &Shared) -> Vec<(&'static str, String)> {
         ("throttled_ops", "0".to_owned()),
         ("uptime", shared.uptime_milliseconds().to_string()),
     ]);
+
     lines.extend(connections(shared));
     if let Some((open, limit)) = file_descriptors() {
         lines.extend([
@@ -113,9 +118,11 @@ fn monitored(shared: &Shared) -> Vec<(&'static str, String)> {
             ("max_file_descriptor_count", limit.to_string()),
         ]);
     }
+
     let snapshots = snapshots_sent(&shared.handle);
     let learners = counters.learners.load(Ordering::Relaxed).saturating_sub(snapshots);
     lines.extend([("snap_count", snapshots.to_string()), ("diff_count", learners.to_string())]);
+
     if mode != "standalone" {
         let voters = status.members.iter().filter(|member| member.voter).count();
         lines.push(("quorum_size", voters.to_string()));

@@ -119,6 +119,7 @@ async fn ask(arguments: &CheckArguments, settings: &ZooKeeperSettings) -> Result
             "--servers is empty: list the client addresses of all servers".to_owned(),
         ));
     }
+
     let mut survey = Survey::default();
     survey.problems.extend(settings.lockout().map(str::to_owned));
     let mut all = Vec::new();
@@ -130,6 +131,7 @@ async fn ask(arguments: &CheckArguments, settings: &ZooKeeperSettings) -> Result
                 "cannot ask {address}: {error}. Name the client port of a running server. For TLS, add --cacert, --cert and --key"
             ))
         })?;
+
         let mut answers = Answers { address, words: BTreeMap::from([("srvr", status)]) };
         for (word, _) in NEEDED_WORDS {
             answers.ask(&server, word).await;
@@ -137,15 +139,18 @@ async fn ask(arguments: &CheckArguments, settings: &ZooKeeperSettings) -> Result
         for word in PROBE_WORDS {
             answers.ask(&server, word).await;
         }
+
         survey.compare_tls(&server, b"srvr", "zookeeper", &options.listener).await;
         // A certificate is a login too, so it is shown only where the handshake demands it.
         let anonymous = OldServer::new(&server.address, arguments.cacert.as_deref(), None)?;
         let stranger = if anonymous.ask(b"srvr").await.is_ok() { &anonymous } else { &server };
         logins(stranger, options, &mut survey).await;
+
         gaps(&answers, listed, &mut survey);
         compare_server(&answers, options, &mut survey);
         all.push(answers);
     }
+
     compare_load(&all, options, &mut survey);
     compare_words(&all, options, &mut survey);
     Ok(survey)
@@ -236,10 +241,12 @@ fn compare_server(answers: &Answers, options: &ZooKeeperOptions, survey: &mut Su
     if let Some((host, count)) = by_host.into_iter().max_by_key(|(_, count)| *count) {
         survey.load(PER_ADDRESS, count, &format!("{host} has {count} connections to {address}"));
     }
+
     if let Some(limit) = answers.number("conf", "maxClientCnxns") {
         let least = if limit == 0 { u64::MAX } else { limit };
         survey.need(PER_ADDRESS, Some(least), &limit.to_string(), &format!("{address} has maxClientCnxns={limit}"));
     }
+
     let (shortest, longest) = options.session_bounds();
     if let Some(old) = answers.number("conf", "minSessionTimeout").filter(|old| *old < u64::from(shortest)) {
         survey.need(

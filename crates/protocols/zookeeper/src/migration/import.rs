@@ -43,6 +43,7 @@ pub(crate) fn import(arguments: &ImportArguments, import: Import) -> Result<(Imp
 
 fn describe(data: &ServerNodes, read: &NodesRead) -> String {
     let mut report: String = data.skipped.iter().map(|skipped| format!("skipped: {skipped}\n")).collect();
+
     let nodes = read.nodes;
     let sessions = data.sessions.len();
     let zxid = data.zxid;
@@ -56,6 +57,7 @@ fn describe(data: &ServerNodes, read: &NodesRead) -> String {
         Verification::Missing => "there was no digest to compare",
     };
     report += &format!("{nodes} nodes and {sessions} sessions up to zxid {zxid:#x}, from {from}; {verification}\n");
+
     if matches!(data.origin, Origin::Leader(_)) {
         report += "note: the servers still run, and their later writes are missing. `conclave import follow` copies those, too\n";
     } else if data.epoch_zxid > 0 {

@@ -69,6 +69,7 @@ impl WriteContext<'_, '_> {
         if limit == 0 {
             return Err(Code::NotEmpty);
         }
+
         let mut at = 0;
         let mut bytes = 0;
         while at < found.len() {
@@ -78,11 +79,13 @@ impl WriteContext<'_, '_> {
             if count == 0 {
                 continue;
             }
+
             self.permit(&parent, permission::DELETE)?;
             // Before any child is looked at: a list that is too long is never walked.
             if found.len() + count > limit {
                 return Err(Code::NotEmpty);
             }
+
             for child in tree.child_paths(&parent) {
                 bytes += child.len();
                 if bytes > REMOVED_BYTES_MAX {

@@ -110,6 +110,7 @@ impl ZooKeeper {
                 if body.len() + ROW_GROWTH_BYTES > state::MAX_ROW_BYTES {
                     return Err(Code::BadArguments);
                 }
+
                 if opcode == RESTORE {
                     return WriteContext::new(transaction, &self.rules, binding.session, &identities).restore(body);
                 }

@@ -104,6 +104,7 @@ pub(super) fn close(transaction: &mut Transaction<'_>, id: LeaseId) {
     let all = transaction.state().lease_row_count(id);
     let is_in_steps = all > NODES_PER_STEP || Tree(transaction.state()).session(id).is_none();
     let batch = if is_in_steps { NODES_PER_BATCH } else { NODES_PER_STEP };
+
     let mut removed = 0;
     let mut bytes = 0;
     while removed < all.min(NODES_PER_STEP) && bytes < PATH_BYTES_PER_STEP {
@@ -117,6 +118,7 @@ pub(super) fn close(transaction: &mut Transaction<'_>, id: LeaseId) {
             bytes += key.len();
             ephemerals.push(path::from_node_key(key));
         }
+
         // Nodes of one parent lie side by side.
         for siblings in ephemerals.chunk_by(|one, next| path::split(one).unzip().0 == path::split(next).unzip().0) {
             remove_siblings(transaction, siblings);
@@ -126,6 +128,7 @@ pub(super) fn close(transaction: &mut Transaction<'_>, id: LeaseId) {
             break;
         }
     }
+
     transaction.delete(SESSIONS, &session_key(id));
     transaction.delete(SESSIONS, &owner_key(id));
     if removed == all {

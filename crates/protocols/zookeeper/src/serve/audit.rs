@@ -62,6 +62,7 @@ pub(super) fn end(
         Ok(reply) => reply,
         Err(failure) => return audit.end(failure.into()),
     };
+
     let (mut code, zxid, body) = CommandReply::parts(&reply.bytes).expect("the leader answers with a decision");
     if opcode == OpCode::Multi && body.starts_with(&(-1_i32).to_be_bytes()) {
         let mut codes = body
@@ -69,10 +70,12 @@ pub(super) fn end(
             .filter_map(|part| part.last_chunk().copied().map(i32::from_be_bytes));
         code = codes.find(|code| *code != Code::Ok.number()).unwrap_or(code);
     }
+
     // The answer has the number of a sequential node.
     let is_create = matches!(opcode, OpCode::Create | OpCode::Create2 | OpCode::CreateContainer | OpCode::CreateTtl);
     let created = (is_create && audit.is_on()).then(|| Reader::new(body).buffer().ok()?).flatten();
     let audit = if created.is_some() { audit.without_subjects().subjects(created) } else { audit };
+
     match code == Code::NoAuth.number() {
         true if audit.is_on() => audit.end(Outcome::Denied),
         true => refuse(client, operation),

@@ -35,11 +35,13 @@ impl Client {
         let meter = Arc::clone(&self.client_info().meter);
         let sent = (opcode == OpCode::Auth).then_some((&[][..], &body[..]));
         let login = self.keep_alive_during(Login::begin(Some(&meter), None, sent)).await;
+
         let verdict = if opcode == OpCode::Sasl {
             self.authenticate_by_sasl(xid, &body).await
         } else {
             self.authenticate(xid, &body)
         };
+
         match verdict {
             Verdict::None => {}
             Verdict::Proven(identity) => {

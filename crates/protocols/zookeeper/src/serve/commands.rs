@@ -292,6 +292,7 @@ fn server_stats(shared: &Shared) -> Value {
     let answers =
         json!({"last_buffer_size": answers.last, "min_buffer_size": answers.min, "max_buffer_size": answers.max});
     let Sizes { snapshots, log } = sizes(shared);
+
     json!({
         "version": words::VERSION,
         "read_only": shared.is_read_only(),

@@ -22,6 +22,7 @@ pub(super) async fn serve(shared: Arc<Shared>, connection: Connection, is_secure
     let Connection { client: peer, wire, meter, permit: _permit, .. } = connection;
     let mut closing = shared.closing.subscribe();
     let client_info = Arc::clone(&registration.client_info);
+
     let served = async {
         match wire {
             MaybeTls::Plain(socket) => {
@@ -37,6 +38,7 @@ pub(super) async fn serve(shared: Arc<Shared>, connection: Connection, is_secure
             }
         }
     };
+
     tokio::select! {
         () = served => {}
         _ = closing.changed() => debug!(%peer, "connection closed: no leader"),
@@ -58,6 +60,7 @@ async fn serve_socket(
     let first_request =
         tokio::time::timeout(shared.options.receive_timeout, read_first_request(&mut reader, &mut frames)).await;
     registration.client_info.meter.count_requests(1);
+
     let frame = match first_request {
         Ok(FirstRequest::Connect(frame)) => frame,
         Ok(FirstRequest::Word(word, argument)) => {
@@ -74,6 +77,7 @@ async fn serve_socket(
         Ok(FirstRequest::Nothing) => return,
         Err(_) => return info!(%peer, "handshake timed out (zookeeper.receive_timeout)"),
     };
+
     shared.counters.connected.fetch_add(1, Ordering::Relaxed);
     let established = tokio::select! {
         biased;
@@ -83,6 +87,7 @@ async fn serve_socket(
             return info!(%peer, "no leader: connection closed, so that the client tries another member");
         }
     };
+
     match established {
         Some(established) => {
             let leader_is_back = established.is_read_only.then(|| shared.leader_is_back());

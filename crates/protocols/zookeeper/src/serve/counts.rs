@@ -73,6 +73,7 @@ impl Counts {
             client_info.stats.received.fetch_add(take(&mut self.received), Ordering::Relaxed);
             counters.received_bytes.fetch_add(take(&mut self.received_bytes), Ordering::Relaxed);
         }
+
         if let Some(RequestHeader { xid, opcode }) = self.last_request.take() {
             client_info.last_xid.store(xid.into(), Ordering::Relaxed);
             client_info.last_opcode.store(opcode.into(), Ordering::Relaxed);
@@ -85,6 +86,7 @@ impl Counts {
         if let Some(zxid) = self.last_zxid.take() {
             client_info.stats.last_zxid.store(zxid, Ordering::Relaxed);
         }
+
         if self.sent.count == 0 && self.answered.is_empty() {
             return;
         }
@@ -97,6 +99,7 @@ impl Counts {
             let up = now.into_std().saturating_duration_since(shared.started);
             client_info.last_answer.store(saturated(up.as_millis()), Ordering::Relaxed);
         }
+
         if !self.answered.is_empty() {
             let latencies = self.take_latencies(shared, now);
             counters.stats.answered(&latencies);

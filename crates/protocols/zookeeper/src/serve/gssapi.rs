@@ -64,6 +64,7 @@ impl Client {
             self.refuse_sasl(xid, "Kerberos is off: set zookeeper.kerberos_keytab_file");
             return Verdict::None;
         };
+
         let mut random = [0; RANDOM_BYTES];
         SystemRandom::new().fill(&mut random).expect("the operating system has random numbers");
         let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
@@ -79,6 +80,7 @@ impl Client {
                     );
                 }
             };
+
         let identity = shared.kerberos.naming.identity(&client, &service_realm);
         let is_read_only = self.is_read_only();
         match self.keep_alive_during(admit(&shared, stamp, now, is_read_only)).await {
@@ -141,6 +143,7 @@ async fn admit(shared: &Shared, stamp: Stamp, now: Duration, is_read_only: bool)
             return Ok(Err(Cause::Replay));
         }
     }
+
     if is_read_only {
         return Ok(Ok(()));
     }

@@ -82,6 +82,7 @@ pub(super) async fn read_first_request(reader: &mut (impl AsyncRead + Unpin), fr
                 }
             }
         }
+
         match reader.read_buf(&mut frames.buffer).await {
             Ok(0) | Err(_) => return FirstRequest::Nothing,
             Ok(_) => {}
@@ -133,6 +134,7 @@ pub(super) async fn establish(
             return None;
         }
     };
+
     if shared.is_read_only() {
         return establish_read_only(shared, meter, &request, out);
     }
@@ -155,6 +157,7 @@ pub(super) async fn establish(
     if request.session == 0 && !has_room_for_session(shared, meter) {
         return None;
     }
+
     let stream = Stream::new(shared, meter);
     match ask(shared, &stream, meter.address, &request).await {
         Ok(decision) if decision.code == Code::Ok.number() => {
@@ -165,6 +168,7 @@ pub(super) async fn establish(
             } else {
                 shared.counters.resumed.fetch_add(1, Ordering::Relaxed);
             }
+
             let password = attached.password;
             let timeout_milliseconds = attached.timeout_milliseconds.cast_signed();
             let session = attached.binding.session.0;
@@ -217,6 +221,7 @@ fn establish_read_only(
         info!("client refused: its last zxid {:#x} is newer than {zxid:#x}", request.last_zxid_seen);
         return None;
     }
+
     let session = LeaseId(request.session);
     if tables::Tree(&view.state).session(session).is_some() {
         info!(%session, "session refused: no leader keeps it alive");
@@ -226,9 +231,11 @@ fn establish_read_only(
         write_connect(out, &ConnectResponse { read_only: true, ..ConnectResponse::default() }, true);
         return None;
     }
+
     let binding = SessionBinding { session: shared.random_session_id(), revision: view.revision() };
     let timeout_milliseconds = shared.options.negotiate(request.timeout_milliseconds);
     let attached = AttachedSession { binding, timeout_milliseconds, password: shared.random_password() };
+
     let response = ConnectResponse {
         timeout_milliseconds: timeout_milliseconds.cast_signed(),
         session: binding.session.0,

@@ -45,6 +45,7 @@ pub(super) async fn close_when_leaderless(shared: &Shared) {
     let mut status_changes = shared.handle.status_changes();
     let mut leaderless_since = None;
     let mut next_check = Instant::now();
+
     loop {
         let deadline = leaderless_since.map(|since: Instant| since + shared.options.disconnect_timeout());
         tokio::select! {

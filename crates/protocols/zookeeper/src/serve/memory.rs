@@ -111,6 +111,7 @@ impl Requests {
                 Some(opcode) if opcode.is_decided_by_leader() => identity_bytes + 2 * head.length,
                 _ => head.length,
             };
+
         if !has_reads {
             self.pinned_bytes = 0;
         }
@@ -119,17 +120,20 @@ impl Requests {
             self.next = Some(Admission::Uncharged(bytes));
             return None;
         }
+
         // All pipelines together get one connection's share: longer ones would only wait longer for the leader.
         if has_reads
             || (self.charged > 0 && self.all_requests.bytes.load(Ordering::Relaxed) + bytes > self.share.limit())
         {
             return None;
         }
+
         let is_large_read = head.length > SMALL_READ_BYTES && !head.opcode.is_some_and(OpCode::is_decided_by_leader);
         if !is_large_read && let Ok(charge) = self.share.try_reserve(bytes) {
             self.grant(charge, None);
             return None;
         }
+
         if self.charged > 0 {
             return None;
         }

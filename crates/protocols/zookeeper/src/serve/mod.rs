@@ -92,6 +92,7 @@ impl ZooKeeperService {
         if let Some(address) = secure.first().and_then(|secure| secure.local_addr().ok()) {
             shared.secure_port.store(address.port().into(), Ordering::Relaxed);
         }
+
         let acceptor = shared.options.tls.clone();
         let chosen = acceptor.clone().filter(|_| policy == TlsPolicy::Optional);
         let served = async {
@@ -100,6 +101,7 @@ impl ZooKeeperService {
                 serve_ports(&shared, secure, acceptor.map_or(TlsMode::Off, TlsMode::Required), true, &shutdown),
             );
         };
+
         let background = async {
             tokio::join!(
                 while_leading(&shared.handle, PROTOCOL_NAME, || {
@@ -113,6 +115,7 @@ impl ZooKeeperService {
                 member_status::close_when_unheard(&shared),
             );
         };
+
         tokio::select! {
             () = served => {}
             () = background => {}

@@ -46,16 +46,19 @@ impl Client {
         if !self.is_idle() || !self.has_room_to_read() || self.has_watches() || self.needs_barrier() {
             return false;
         }
+
         let mut whole = frames.whole().map_while(PlainRead::of_frame).take(BATCH_READS);
         let Some(first) = whole.next().filter(|_| self.credentials.is_admitted()) else { return false };
         let since = self.counts.arrival();
         let mut reads = Vec::with_capacity(BATCH_READS);
         reads.push(first);
         reads.extend(whole);
+
         let view = self.shared().handle.view();
         let identities = self.credentials.identities().clone();
         let read_context = self.shared().read_context(&view.state, &identities);
         let nodes: Vec<_> = reads.iter().map(|read| Tree(&view.state).node(&read.path)).collect();
+
         let mut count = 0;
         let mut bytes = 0;
         for (read, node) in reads.into_iter().zip(nodes) {
@@ -70,6 +73,7 @@ impl Client {
             count += 1;
             bytes += read.frame_bytes;
         }
+
         frames.skip(count, bytes);
         count > 0
     }

@@ -123,6 +123,7 @@ impl Client {
                 (built.filter(|built| built.reply.len() <= SMALL_BYTES).ok_or(ReadWait::LargeWorkPermit)?, room)
             }
         };
+
         // One node's data was small enough to be written, so it is to be read.
         let is_list = !matches!(query.opcode, OpCode::GetData | OpCode::Exists | OpCode::GetAcl | OpCode::WhoAmI);
         let bytes = built.reply.len();
@@ -130,6 +131,7 @@ impl Client {
         if is_list && bytes > limit.bytes {
             return Ok(Found::refused(self.refuse_size(query.opcode, about, bytes, limit)));
         }
+
         if bytes <= share.uncharged(READ_OUTPUT_BYTES) {
             return Ok(Found { built, long: None });
         }
@@ -207,13 +209,16 @@ impl Client {
             self.answer_now(xid, Code::SystemError, &[]).await;
             return Ok(());
         }
+
         for (_, request) in &watching {
             let subscriptions = self.watches().reserve(&request.path, mark_of(request.wanted));
             self.update_subscriptions(subscriptions);
         }
+
         let view = self.view_for_watches(watching.iter().map(|(_, request)| request.path.as_ref()));
         self.settle(zxid(view.revision())).await;
         let found = self.build(&view, query, &query.body).await;
+
         let codes = found.as_ref().map_or(&[][..], |found| &found.built.codes);
         for (index, request) in &watching {
             let watch_type = mark_of(request.wanted);
@@ -227,6 +232,7 @@ impl Client {
             let subscriptions = self.watches().release(&request.path, mark_of(request.wanted));
             self.update_subscriptions(subscriptions);
         }
+
         self.answer_read(xid, zxid(view.revision()), found?).await;
         Ok(())
     }

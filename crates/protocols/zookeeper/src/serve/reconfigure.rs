@@ -40,6 +40,7 @@ pub(super) async fn reconfigure(
     let view = shared.handle.barrier().await.map_err(ReconfigError::Failed)?;
     let tree = Tree(&view.state);
     let node = tree.node(path::CONFIG).ok_or(Code::NoNode)?;
+
     // The order in which the real server looks at a request: what it knows, what it wants, who asks.
     if wanted.version != -1 && wanted.version != zxid(node.modified()) {
         return Err(Code::BadVersion.into());
@@ -49,11 +50,13 @@ pub(super) async fn reconfigure(
     if !auth::is_granted(&access, permission::WRITE, &identities) {
         return Err(Code::NoAuth.into());
     }
+
     for change in changes {
         change_members(&shared, change).await?;
     }
     settle(&shared).await?;
     shared.update_config_node(&stated).await;
+
     let view = shared.handle.barrier().await.map_err(ReconfigError::Failed)?;
     let identities = [Identity::new(auth::SUPER, "")];
     let record = shared.read_context(&view.state, &identities).data(path::CONFIG)?;
@@ -136,6 +139,7 @@ impl Reconfiguration {
                 servers.push(Server::parse(line).ok_or(Code::BadArguments)?);
             }
         }
+
         let is_named = |id: u64| servers.iter().any(|server| server.id == id);
         let mut leaving = BTreeSet::new();
         if self.all.is_some() {
@@ -147,11 +151,13 @@ impl Reconfiguration {
             // Who is to go and to come is to stay as it is stated. Who is not there is gone already.
             leaving.retain(|&id| !is_named(id) && present.iter().any(|member| id_of(member.address.id) == id));
         }
+
         let stays =
             |member: &MemberEntry| (member.voter || member.promoting) && !leaving.contains(&id_of(member.address.id));
         if !present.iter().any(stays) && !servers.iter().any(|server| !server.is_observer) {
             return Err(Code::BadArguments);
         }
+
         let stated = servers.iter().map(|server| format!("{server}\n")).collect();
         let mut changes = Vec::new();
         for server in servers {

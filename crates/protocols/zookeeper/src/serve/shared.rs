@@ -172,6 +172,7 @@ impl Shared {
             Advertised::Nothing
         });
         let limiter = options.listener.limiter();
+
         Arc::new(Shared {
             keeper_request_bytes: options.keeper_request_bytes(handle.limits().request_bytes),
             requests: AllRequests::new(handle.share()),

@@ -32,6 +32,7 @@ impl Client {
             (WatchType::Persistent, false, &request.persistent),
             (WatchType::Recursive, false, &request.recursive),
         ];
+
         let all = lists.iter().flat_map(|(watch_type, _, paths)| paths.iter().map(|path| (path.as_ref(), *watch_type)));
         if !self.has_room_for(all) {
             // Clients ignore an error here, and would wait for events that never come. Now they try another member.
@@ -40,8 +41,10 @@ impl Client {
         for (watch_type, _, paths) in lists {
             self.reserve_all(watch_type, paths);
         }
+
         let view = self.view_for_watches(lists.iter().flat_map(|(_, _, paths)| paths.iter().map(AsRef::as_ref)));
         self.settle(zxid(view.revision())).await;
+
         let tree = Tree(&view.state);
         let mut rested = Work::so_far();
         for (watch_type, waits_for_creation, paths) in lists {
@@ -64,12 +67,14 @@ impl Client {
                 }
             }
         }
+
         for (watch_type, _, paths) in lists {
             for path in paths {
                 let subscriptions = self.watches().release(path, watch_type);
                 self.update_subscriptions(subscriptions);
             }
         }
+
         self.charge_output();
         let newest = zxid(view.revision());
         self.settle(newest).await;

@@ -71,6 +71,7 @@ pub(super) fn report(shared: &Shared, meter: &Meter, word: [u8; 4], mask: u64) -
     if !is_allowed(&shared.options, &word) {
         return format!("{word} is not executed because it is not in the whitelist.\n");
     }
+
     let is_serving = shared.is_serving();
     match word.as_ref() {
         "ruok" => "imok".to_owned(),
@@ -151,6 +152,7 @@ fn server(shared: &Shared, with_clients: bool) -> String {
         text += "Clients:\n";
         text += &connections(shared, true);
     }
+
     let Latency { min, average, max, .. } = shared.counters.stats.latency();
     let counters = &shared.counters;
     let mode = mode(shared);
@@ -322,6 +324,7 @@ pub(super) fn session_dump(shared: &Shared) -> Result<SessionDump, String> {
     const PATH_BYTES: usize = 32;
     let limit = shared.options.keeper_answer_bytes;
     let mut bytes = 0;
+
     let view = shared.handle.view();
     let mut timeouts = BTreeMap::new();
     let mut ephemerals = BTreeMap::new();
@@ -352,10 +355,12 @@ fn dump(shared: &Shared, meter: &Meter) -> String {
             return error + "\n";
         }
     };
+
     let mut text = format!("SessionTracker dump:\nGlobal Sessions({}):\n", timeouts.len());
     for (session, timeout) in &timeouts {
         text += &format!("{session:#x}\t{timeout}ms\n");
     }
+
     text += &format!("ephemeral nodes dump:\nSessions with Ephemerals ({}):\n", ephemerals.len());
     for (session, paths) in &ephemerals {
         text += &format!("{session:#x}:\n");
@@ -363,6 +368,7 @@ fn dump(shared: &Shared, meter: &Meter) -> String {
             text += &format!("\t{path}\n");
         }
     }
+
     let connected = shared.connected();
     text += &format!("Connections dump:\nConnections ({}):\n", connected.len());
     for client_info in connected {
@@ -395,6 +401,7 @@ fn configuration(shared: &Shared) -> String {
     for (name, value) in ensemble_settings(shared) {
         text += &format!("{name}={value}\n");
     }
+
     let members = crate::tables::members::lines(&view.members, &shared.advertised);
     if !members.is_empty() {
         let version = Tree(&view.state).node(crate::tables::path::CONFIG).map_or(0, |node| node.modified());

@@ -84,6 +84,7 @@ impl Server {
         let (id, rest) = line.trim().strip_prefix("server.")?.split_once('=')?;
         let (addresses, client) =
             rest.split_once(';').map_or((rest, None), |(address, client)| (address, Some(client)));
+
         let address = addresses.split('|').next()?;
         let (address, is_observer) = match address.rsplit_once(':')? {
             (address, role) if role.trim().eq_ignore_ascii_case("observer") => (address, true),
@@ -92,6 +93,7 @@ impl Server {
         };
         let (peer, election_port) = address.rsplit_once(':')?;
         let host = HostPort::parse(peer.trim())?.host;
+
         let client =
             client.into_iter().flat_map(|client| client.split(';')).map(str::trim).find(|part| !part.is_empty());
         let client = client.map(|client| match client.rsplit_once(':') {
@@ -101,6 +103,7 @@ impl Server {
         if host.is_empty() || client.as_ref().is_some_and(|client| port_part(client).is_none()) {
             return None;
         }
+
         Some(Server {
             id: id.trim().parse().ok()?,
             peer: peer.trim().to_owned(),

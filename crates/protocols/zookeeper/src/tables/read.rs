@@ -126,6 +126,7 @@ impl<'a> ReadContext<'a> {
         bytes_max: usize,
     ) -> Result<Bytes, Code> {
         let node = self.node(path, permission::READ)?;
+
         let wanted = extent.unwrap_or(ChildDetails { stat: false, data: false });
         let tells_more = filter != Filter::All || wanted.stat || wanted.data;
         let [mut names, mut stats, mut data] = std::array::from_fn(|_| VectorWriter::new());
@@ -133,6 +134,7 @@ impl<'a> ReadContext<'a> {
             if names.bytes() + stats.bytes() + data.bytes() > bytes_max {
                 break;
             }
+
             let child_node = if tells_more {
                 self.node(&child, permission::READ)?
             } else {
@@ -142,6 +144,7 @@ impl<'a> ReadContext<'a> {
             if filter != Filter::All && is_ephemeral != (filter == Filter::Ephemeral) {
                 continue;
             }
+
             let (_, name) = path::split(&child).expect("a child has a parent");
             names.next().string(name);
             if wanted.stat {
@@ -151,6 +154,7 @@ impl<'a> ReadContext<'a> {
                 data.next().buffer(Some(self.tree().data(&child, &child_node).as_deref().unwrap_or_default()));
             }
         }
+
         let mut reply = Writer::new();
         names.write(&mut reply);
         self.tree().stat(path, &node).write(&mut reply);
@@ -243,6 +247,7 @@ impl<'a> ReadContext<'a> {
         if operations.iter().any(|operation| !operation.is_read_of(dialect)) {
             return Err((Code::MarshallingError, Bytes::new()));
         }
+
         let mut reply = MultiReply::new();
         let mut codes = Vec::with_capacity(operations.len());
         for operation in operations {

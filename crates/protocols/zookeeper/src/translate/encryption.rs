@@ -42,6 +42,7 @@ pub(super) fn clients(settings: &SourceSettings, document: &mut Document<'_>) {
         }
         return;
     }
+
     let Some(key) = pem(settings, "ssl.keyStore", document) else {
         return document.problems.push(
             "TLS for clients needs a key store: add ssl.keyStore.location to this file, or pass --jvm-flags".to_owned(),
@@ -54,6 +55,7 @@ pub(super) fn clients(settings: &SourceSettings, document: &mut Document<'_>) {
     // The file holds the key as well; so may ours.
     document.put("zookeeper.tls_certificate", &key);
     document.put("zookeeper.tls_key", &key);
+
     match settings.value("ssl.clientAuth").map(str::to_lowercase).as_deref() {
         Some("none") => {
             if let Some(setting) = settings.get("ssl.trustStore.location") {
@@ -65,6 +67,7 @@ pub(super) fn clients(settings: &SourceSettings, document: &mut Document<'_>) {
         None | Some("need") => {}
         Some(other) => document.problems.push(format!("ssl.clientAuth={other}: must be `need`, `want` or `none`")),
     }
+
     let authorities = pem(settings, "ssl.trustStore", document).unwrap_or_else(|| {
         document.remarks.push(format!("ssl.trustStore.location is not set: {SYSTEM_AUTHORITIES}"));
         system_authorities()
@@ -87,6 +90,7 @@ pub(super) fn peers(settings: &SourceSettings, document: &mut Document<'_>) {
         }
         return;
     }
+
     let key = pem(settings, "ssl.quorum.keyStore", document);
     let authorities = pem(settings, "ssl.quorum.trustStore", document);
     let (Some(key), Some(authorities)) = (key, authorities) else {
@@ -96,6 +100,7 @@ pub(super) fn peers(settings: &SourceSettings, document: &mut Document<'_>) {
                 .to_owned(),
         );
     };
+
     document.put("peers.tls_certificate", &key);
     document.put("peers.tls_key", &key);
     document.put("peers.tls_authorities", &authorities);
@@ -103,6 +108,7 @@ pub(super) fn peers(settings: &SourceSettings, document: &mut Document<'_>) {
     if is_optional {
         document.put("peers.tls_optional", "true");
     }
+
     match settings.get("quorum.auth.serverRequireSasl").filter(|setting| says(setting, document)) {
         Some(setting) if is_optional => document.refuse(
             setting,

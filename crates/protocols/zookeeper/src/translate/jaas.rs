@@ -34,6 +34,7 @@ pub(super) fn translate(
             document.remark(setting, "Kerberos needs a keytab. Pass the server's JAAS file with --jaas");
         }
     }
+
     let Some(file) = file else { return Ok(()) };
     let failed = |problem: &str| format!("--jaas {}: {problem}", file.display());
     let text = text::read(file).map_err(|problem| failed(&problem))?;
@@ -49,6 +50,7 @@ pub(super) fn translate(
             "the section {name} is missing. If it has another name, add sasl.serverconfig=NAME to zoo.cfg"
         )));
     }
+
     modules.iter().try_for_each(|module| translate_module(module, document)).map_err(|problem| failed(&problem))
 }
 
@@ -65,6 +67,7 @@ fn translate_module((class, options): &Module, document: &mut Document<'_>) -> R
         ));
         return Ok(());
     }
+
     for (option, key) in [("keyTab", "zookeeper.kerberos_keytab_file"), ("principal", "zookeeper.kerberos_principal")] {
         match options.get(option) {
             None => return Err(format!("the Krb5LoginModule has no option {option}. Add it")),

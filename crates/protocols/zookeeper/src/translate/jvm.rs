@@ -56,12 +56,14 @@ pub(super) fn take(
     if flags.is_empty() && !sources.iter().any(|source| source == "none") {
         settings.replaced.push(MISSING.to_owned());
     }
+
     let mut jaas = None;
     for (property, value) in flags {
         if property == JAAS {
             jaas = Some(value.trim_start_matches('=').trim_start_matches("file:").to_owned());
             continue;
         }
+
         let name = property.strip_prefix("zookeeper.").unwrap_or(&property);
         let has_prefix = name != property;
         let setting = SourceSetting { place: String::new(), name: format!("-D{property}"), value };
@@ -69,6 +71,7 @@ pub(super) fn take(
             settings.replaced.push(format!("warning: {}: ignored: {effect}", setting.named()));
             continue;
         }
+
         let why = match KEYS.iter().find(|(known, _)| *known == name) {
             None if UNPREFIXED.iter().any(|known| known.eq_ignore_ascii_case(name)) => {
                 "ZooKeeper reads no flag of this name"
@@ -104,11 +107,13 @@ fn read(source: &str, remarks: &mut Vec<String>) -> Result<Vec<(String, String)>
     if is_text && !path.exists() {
         return Ok(of_text(source, remarks));
     }
+
     let mut bytes = Vec::new();
     let length = File::open(path).and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes));
     if length.map_err(|error| format!("cannot read {source}: {error}"))? as u64 > FILE_BYTES_MAX {
         return Err(format!("{source} is too large: the limit is {FILE_BYTES_MAX} bytes"));
     }
+
     match text::decode(&bytes) {
         Ok(text) => Ok(of_text(&text, remarks)),
         // The kernel ends each argument with a zero byte.
@@ -166,6 +171,7 @@ fn of_text(text: &str, remarks: &mut Vec<String>) -> Vec<(String, String)> {
         .replace(['\u{2013}', '\u{2014}'], "-")
         .replace("\\\"", "\"")
         .replace("\",\"", "\" \"");
+
     let mut flags = Vec::new();
     note_hidden_flags(&text, remarks);
     let mut has_variables = false;
@@ -177,6 +183,7 @@ fn of_text(text: &str, remarks: &mut Vec<String>) -> Vec<(String, String)> {
                 has_variables |= word.contains('$');
                 continue;
             };
+
             // `ps` shows no quotes around a value with blanks.
             let has_blanks = value.starts_with(QUOTES)
                 || [RULES, "Provider.superUser", "whitelist", "schemes"].iter().any(|end| name.ends_with(end));
@@ -192,6 +199,7 @@ fn of_text(text: &str, remarks: &mut Vec<String>) -> Vec<(String, String)> {
             flags.push((name.to_owned(), value.trim_end_matches([';', '\\', '}', ' ']).to_owned()));
         }
     }
+
     if has_variables {
         remarks.push(
             "warning: --jvm-flags has shell variables, which may hold more flags. /proc/PID/cmdline shows them all"

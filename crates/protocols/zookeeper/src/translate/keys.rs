@@ -176,6 +176,7 @@ pub(super) fn lost_access_rule(name: &str, value: &str) -> Option<&'static str> 
         .strip_prefix("org.apache.zookeeper.server.auth.")
         .and_then(|class| class.strip_suffix("AuthenticationProvider"));
     let is_supported = matches!(class, Some("SASL" | "X509" | "Digest" | "IP" | "Ensemble"));
+
     Some(match name.replace("ssl.quorum.", "ssl.").as_str() {
         "DigestAuthenticationProvider.enabled" if !is_true => "members always accept digest logins",
         "SASLAuthenticationProvider.superPassword" => {

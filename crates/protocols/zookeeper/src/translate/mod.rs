@@ -65,18 +65,21 @@ pub(crate) fn translate(arguments: &Arguments, schema: &dyn Schema) -> Result<St
     let mut settings = SourceSettings::default();
     let written = take(path, &mut settings)?;
     let jaas_flag = jvm::take(&arguments.jvm_flags, &written, &mut settings)?;
+
     let jaas_file = match (&jaas_flag, &arguments.jaas) {
         (Some(named), None) => Some(beside(path, named).ok_or_else(|| {
             format!("-Djava.security.auth.login.config={named}: file not found. Pass a copy with --jaas")
         })?),
         _ => arguments.jaas.clone(),
     };
+
     if let Some(named) = settings.get("dynamicConfigFile").cloned() {
         let file = beside(path, &named.value).ok_or_else(|| {
             format!("{}: file not found. Copy the file with the server.N lines to this path", named.shown())
         })?;
         take(&file, &mut settings)?;
     }
+
     let Some(folder) = settings.value("dataDir") else {
         return Err(format!(
             "{}: dataDir is missing, so this is not a zoo.cfg. For a dynamic file, translate the zoo.cfg that names it",
@@ -87,10 +90,12 @@ pub(crate) fn translate(arguments: &Arguments, schema: &dyn Schema) -> Result<St
         let file = beside(path, &format!("{folder}/myid"))?;
         text::read(&file).ok()?.trim().parse().ok()
     });
+
     let mut document = Document::new(schema, &settings);
     from_settings(&settings, &mut document);
     jaas::translate(&settings, jaas_file.as_deref(), jaas_flag.is_some(), &mut document)?;
     servers::translate(&settings, own, arguments.host.as_deref(), &mut document);
+
     if let Some(data) = &arguments.data {
         data.clone_into(&mut document.data);
     }
@@ -145,6 +150,7 @@ fn take(path: &Path, settings: &mut SourceSettings) -> Result<Vec<String>, Strin
                 setting.named()
             ));
         }
+
         let name = known.unwrap_or(name).to_owned();
         let is_server = name.to_lowercase().starts_with("server.");
         if is_server && setting.value.is_empty() {
@@ -182,11 +188,13 @@ fn single(name: &str, setting: &SourceSetting, document: &mut Document<'_>) {
     if let Some(effect) = keys::lost_access_rule(name, value) {
         return document.remarks.push(format!("warning: {}: ignored: {effect}", setting.named()));
     }
+
     let Some((_, translation)) = KEYS.iter().find(|(known, _)| *known == name) else {
         let is_group = ["group.", "weight."].iter().any(|prefix| name.starts_with(prefix));
         let why = if is_group { "hierarchical quorums are not supported" } else { "unknown key" };
         return document.remarks.push(format!("{}: ignored: {why}", setting.named()));
     };
+
     match translation {
         Elsewhere => {}
         Needless(why) => document.note_needless(name, why),
@@ -299,6 +307,7 @@ fn identities(settings: &SourceSettings, document: &mut Document<'_>) {
             "ignored without enforce.auth.enabled=true. Clients connect without authentication, as before",
         );
     }
+
     // Only this word switches them off there.
     if let Some(setting) = settings.get("skipACL") {
         let is_skipped = setting.value == "yes";

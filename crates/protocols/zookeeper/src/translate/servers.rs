@@ -31,6 +31,7 @@ fn server(number: u64, value: &str) -> Option<Server> {
         Some(bracketed) => bracketed.split_once("]:")?,
         None => first.split_once(':')?,
     };
+
     let fields: Vec<&str> = rest.split(':').map(str::trim).collect();
     let peer = Address { host: host_of(host)?, port: fields.first()?.parse().ok().filter(|port| *port > 0)? };
     let role = fields.iter().skip(1).find(|field| field.parse::<u16>().is_err()).copied().unwrap_or("participant");
@@ -38,6 +39,7 @@ fn server(number: u64, value: &str) -> Option<Server> {
     if !is_observer && !role.eq_ignore_ascii_case("participant") {
         return None;
     }
+
     // Behind a second semicolon stands the port for encrypted connections.
     let client =
         client.map(|client| client.split(';').next().unwrap_or_default().trim()).filter(|client| !client.is_empty());
@@ -46,6 +48,7 @@ fn server(number: u64, value: &str) -> Option<Server> {
         Some(client) if client.contains(':') => Some(Address::read(client)?),
         Some(port) => Some(Address::on(EVERY_INTERFACE, port.parse().ok()?)),
     };
+
     Some(Server { number, peer, is_observer, client })
 }
 
@@ -57,6 +60,7 @@ pub(super) fn translate(settings: &SourceSettings, own: Option<u64>, host: Optio
             .problems
             .push("--host: must be the host name or IP address of this machine, as other machines use it".to_owned());
     }
+
     let mut servers: Vec<Server> = Vec::new();
     for (name, setting) in settings.iter() {
         let Some(number) = name.strip_prefix("server.") else { continue };
@@ -70,14 +74,17 @@ pub(super) fn translate(settings: &SourceSettings, own: Option<u64>, host: Optio
             None => document.refuse(setting, "must have the form server.N=host:port:port, where N is a number"),
         }
     }
+
     if servers.is_empty() {
         return alone(settings, host, document);
     }
     servers.sort_by_key(|server| server.number);
     let Some(number) = own_number(&servers, own, document) else { return };
+
     // Clients are told addresses only where the lines of the servers told them.
     let are_told = servers.iter().any(|server| server.client.is_some());
     document.put("zookeeper.advertised_addresses", if are_told { "members" } else { "none" });
+
     let client = client_port(settings, document);
     for server in &mut servers {
         let is_own = server.number == number;
@@ -97,6 +104,7 @@ pub(super) fn translate(settings: &SourceSettings, own: Option<u64>, host: Optio
             document.problems.push(format!("server.{}={}: {why}", server.number, server.peer));
         }
     }
+
     // A single server does not listen for others there, unless it is told to.
     if let ([only], true) = (&servers[..], may_stand_alone(settings)) {
         close_to_members(&only.peer, document);
@@ -194,6 +202,7 @@ fn listen_for_clients(settings: &SourceSettings, plain: Option<&Address>, docume
         let host = listened_host(settings, "secureClientPortAddress", document);
         Address::on(host.as_deref().map_or(EVERY_INTERFACE, dual_stack), port).to_string()
     });
+
     match (plain, secure) {
         (Some(plain), secure) => {
             document.listen("zookeeper", &[dual_stack(&plain.host)], plain.port);
@@ -250,6 +259,7 @@ fn list(servers: &[Server], own: u64, port: Option<u16>, document: &mut Document
             "member IDs begin at 1. Because of server.0, each member's ID is its server number plus one".to_owned(),
         );
     }
+
     for Server { number, peer, is_observer, client: stated } in servers {
         let is_own = *number == own;
         if *is_observer && !is_own {
@@ -264,6 +274,7 @@ fn list(servers: &[Server], own: u64, port: Option<u16>, document: &mut Document
                 "server.{number} is an observer: join = true, so it waits until `conclave member add --learner` adds it"
             ));
         }
+
         let is_shared = servers.iter().filter(|other| other.peer.host == peer.host).count() > 1;
         let stated = stated.clone().map(|client| {
             let is_told = !client.is_any() && !client.is_loopback();
@@ -272,6 +283,7 @@ fn list(servers: &[Server], own: u64, port: Option<u16>, document: &mut Document
         // The others listen where this one does, unless they share its machine.
         let port = if is_own { port.or(Some(CLIENT_PORT)) } else { port.filter(|_| !is_shared) };
         let guessed = || port.map(|port| Address::on(&peer.host, port));
+
         document.members.push(ListedMember {
             id: number.saturating_add(shift),
             name: format!("m{number}"),
@@ -279,5 +291,6 @@ fn list(servers: &[Server], own: u64, port: Option<u16>, document: &mut Document
             clients: clients(stated.or_else(guessed)),
         });
     }
+
     document.member = format!("m{own}");
 }

@@ -390,6 +390,7 @@ impl Watches {
                 self.bytes -= listed_bytes(path);
             }
         }
+
         let mut subscriptions = Vec::new();
         if needed.tables() != before.tables() || needed.firing() != before.firing() {
             let subscribed = self.subscribed(digest);
@@ -398,6 +399,7 @@ impl Watches {
                 tables => SubscriptionChange::WatchDigest { digest: digest.token, tables, firing: subscribed.firing() },
             });
         }
+
         match (before.contains(WatchType::Recursive), needed.contains(WatchType::Recursive)) {
             (false, true) => {
                 self.subtrees.insert(path.into(), self.last_token + 1);

@@ -158,10 +158,12 @@ pub(super) async fn follow(
                 Some(format!("{error:#}. Trying again."))
             }
         };
+
         if let Some(line) = line.filter(|line| *line != last_line) {
             eprintln!("{}", printable(&line));
             last_line = line;
         }
+
         if let Some(seconds) = patience.timeout.filter(|seconds| start.elapsed().as_secs() >= *seconds) {
             bail!("the change is not complete after {seconds} s (--timeout). {written}, and the moves go on");
         }

@@ -142,9 +142,11 @@ pub(super) fn pin(draft: &mut Draft, survey: &Survey<'_>, name: &str, from: &str
     ensure!(from != to, "{name} is on {to} already");
     check_running(survey, to)?;
     ensure!(survey.moves(&shard.value).is_empty(), "a move of {name} is under way: wait for its end");
+
     let primary = shard.value.primary.as_ref();
     let primary =
         primary.with_context(|| format!("{name} has no primary: see `conclave why placement/{group}/{name}`"))?;
+
     let mut pin = shard.value.replicas.clone();
     pin.sort_by_key(|worker| worker != primary);
     let is_hand_over = pin.iter().any(|worker| worker == to);
@@ -156,10 +158,12 @@ pub(super) fn pin(draft: &mut Draft, survey: &Survey<'_>, name: &str, from: &str
             from.clone_into(worker);
         }
     }
+
     draft.set("pin", name, Some(pin.clone().into()));
     if !is_hand_over {
         check_deciders(draft, survey, name, to)?;
     }
+
     let sentence = format!("{name} is pinned to {} until `conclave placement unpin {group} {name}`.", pin.join(", "));
     Ok(note(sentence, Goal::Pinned(name.to_owned(), pin)))
 }
@@ -179,10 +183,12 @@ fn check_deciders(draft: &Draft, survey: &Survey<'_>, shard: &str, to: &str) -> 
         has_lease: false,
     });
     group.advance(revision, now);
+
     let plan = group.dry_run(&WhatIf::default(), now).map_err(|error| anyhow!(error))?;
     if plan.moves.iter().any(|planned| planned.shard == shard && planned.to == to) {
         return Ok(());
     }
+
     // The explanation has a note for each pinned worker that a decider refuses.
     let lines = group.explain(shard, now).map(|explanation| explanation.lines).unwrap_or_default();
     let reason =
@@ -218,6 +224,7 @@ pub(super) fn promote(
     }
     check_replica(&shard, worker)?;
     check_running(survey, worker)?;
+
     let intact: Vec<&str> =
         shard.value.in_sync.iter().map(String::as_str).filter(|it| !survey.is_wiped(&shard.value, it)).collect();
     let remedy = match intact.len() {
@@ -230,6 +237,7 @@ pub(super) fn promote(
         "{worker} may lack acknowledged writes of {name}, which only {} had: {remedy}, or add --accept-data-loss",
         shard.value.in_sync.join(", ")
     );
+
     draft.set("promote", name, Some(json!({ "worker": worker, "epoch": shard.value.epoch })));
     Ok(note(format!("{worker} becomes the primary of {name}. The writes that it lacks are lost."), Goal::Green))
 }

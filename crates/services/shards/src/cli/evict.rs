@@ -64,6 +64,7 @@ async fn begin(remote: &mut Remote<'_>, group: &str, worker: &str) -> anyhow::Re
     let stored =
         stored.with_context(|| format!("{worker} has no key in {group}: see `conclave placement status {group}`"))?;
     ensure!(stored.lease != 0, "{worker} has no lease: stop its process, and delete {key}. Nothing was written");
+
     let request = remote.member.request(LeaseTimeToLiveRequest { id: stored.lease, keys: true });
     let lease = LeaseClient::new(remote.member.channel()).lease_time_to_live(request).await;
     let lease =
@@ -73,12 +74,14 @@ async fn begin(remote: &mut Remote<'_>, group: &str, worker: &str) -> anyhow::Re
         let other = String::from_utf8_lossy(other);
         bail!("the lease of {worker} also holds {other}: stop the worker's process instead. Nothing was written");
     }
+
     let create_revision = stored.create_revision.try_into()?;
     let eviction = Eviction { create_revision, lease: stored.lease, ttl_seconds: lease.granted_ttl };
     let compares = vec![Compare::ModRevision { key: key.clone(), revision: stored.mod_revision.try_into()? }];
     let puts = vec![(Key::Evicted(worker).path(group), values::encode(&eviction))];
     let mut transaction = store::request(Transaction { compares, puts, deletes: Vec::new() });
     transaction.success.push(attach(key, 0));
+
     let is_written = eviction.ttl_seconds > 0 && remote.member.write(transaction).await?.succeeded;
     ensure!(is_written, "the key of {worker} has just changed. Nothing was written: run the command again");
     Ok(eviction)

@@ -301,6 +301,7 @@ impl Command {
         let value = read_file(file).with_context(|| format!("cannot read {}", file.display()))?;
         let refused = |error| anyhow!("invalid spec {}: {error}. Nothing was written", file.display());
         let spec = Spec::parse(&value).map_err(refused)?;
+
         let remote = Remote::reach(&self.access).await?;
         let stored = remote.specs(name).await?;
         let accepted = stored.accepted.as_deref().and_then(|accepted| Spec::parse(accepted).ok());
@@ -308,11 +309,13 @@ impl Command {
         let has_consent = drops_replicas || is_dry_run || edit::names_replicas(&value);
         let dropped = accepted.as_ref().map(|accepted| edit::dropped_copies(accepted, &spec, has_consent));
         let dropped = dropped.transpose().map_err(|error| anyhow!("{error}. Nothing was written"))?.flatten();
+
         if is_dry_run {
             let group = remote.load(name, stored.revision).await?;
             let note = dropped.filter(|_| !self.json).map(|note| note + "\n").unwrap_or_default();
             return Ok(note + self.plan(&group, &WhatIf { spec: Some(spec), ..WhatIf::default() })?.as_str());
         }
+
         let mut notes = accepted.map(|accepted| edit::ended_orders(&accepted, &spec)).unwrap_or_default();
         notes.extend(dropped);
         let change = Change { notes, goal: Goal::Green };

@@ -152,6 +152,7 @@ impl<'a> Remote<'a> {
             }
             start = page.kvs.last().filter(|_| page.more).map(|last| [&last.key[..], b"\0"].concat());
         }
+
         group.advance(revision, unix_milliseconds());
         Ok(group)
     }

@@ -41,6 +41,7 @@ pub(super) fn headline(group: &str, status: &Status) -> String {
         let parts: Vec<String> = figures.map(|(count, one, many)| counted(*count, one, many)).collect();
         if parts.is_empty() { String::new() } else { format!(" {title}: {}.", parts.join(", ")) }
     };
+
     let settled = match (status.settled, status.health) {
         (true, Health::Green) => " and settled",
         (true, _) => ", and no step can start",
@@ -48,6 +49,7 @@ pub(super) fn headline(group: &str, status: &Status) -> String {
     };
     let shards = counted(counts.shards, "shard", "shards");
     let workers = counted(counts.workers, "worker", "workers");
+
     [
         format!("{group} is {}{settled}: {shards}, {workers}.", status.health),
         list(
@@ -121,6 +123,7 @@ pub(super) fn plan(plan: &Plan) -> String {
     if plan.unplaced > 0 {
         head.push(format!("No worker can take {}.", counted(plan.unplaced, "replica", "replicas")));
     }
+
     let change = |before: String, after: String| match (before.as_str(), after.as_str()) {
         _ if before == after => before,
         ("", _) => format!("0 -> {after}"),
@@ -134,11 +137,13 @@ pub(super) fn plan(plan: &Plan) -> String {
         let primaries = change(before.primaries.to_string(), after.primaries.to_string());
         [worker.name.clone(), replicas, primaries, change(known_size(before.bytes), known_size(after.bytes))]
     });
+
     let moves = plan.moves.iter().map(|one| {
         let from = one.from.clone().unwrap_or_default();
         let bytes = one.bytes.map(size).unwrap_or_default();
         [one.shard.clone(), from, one.to.clone(), bytes, one.cause.clone()]
     });
+
     paragraphs(&[
         head,
         table(["WORKER", "REPLICAS", "PRIMARIES", "SIZE"], workers),

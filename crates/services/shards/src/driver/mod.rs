@@ -177,6 +177,7 @@ impl Groups {
         while member.barrier().await.is_err() {
             sleep(PAUSE).await;
         }
+
         let mut watch = self.list().await;
         while !self.names.is_empty() || has_keys(&member.view()) {
             tokio::select! {
@@ -191,6 +192,7 @@ impl Groups {
                     }
                 }
             }
+
             let read = watch.read(TURN_KEYS, |change| {
                 if let (Some((name, Key::Spec | Key::Accepted)), Some(_)) = (Key::parse(&change.key), &change.after) {
                     self.start(&member.view(), name);

@@ -74,6 +74,7 @@ impl Runner {
                 followed.group.finish(outcome);
                 continue;
             }
+
             let group = &followed.group;
             let now = self.term.now();
             let pause = group.next_deadline(now).map(|deadline| Duration::from_millis(deadline.saturating_sub(now)));
@@ -83,6 +84,7 @@ impl Runner {
                     return Ok(());
                 }
             }
+
             let needs_room = group.status().is_some_and(|status| status.error.is_some() || !status.ignored.is_empty());
             tokio::select! {
                 () = followed.watch.changed() => {}
@@ -103,10 +105,12 @@ impl Runner {
         if let Some(accepted) = store::get(&view, &self.name, Key::Accepted) {
             self.term.reserve(&self.name, accepted.value()).map_err(Restart::BeyondLimit)?;
         }
+
         driver.counters.listings.fetch_add(1, Relaxed);
         let watch = Watch::new(&driver.member, prefix.clone().into(), view.revision());
         let group = Group::new(&self.name, limits(&self.term, &self.name));
         let mut group = group.with_history_start(local::history_start(&view));
+
         let mut next = Some(Vec::new());
         while let Some(start) = next {
             let view = Arc::clone(&view);
@@ -120,6 +124,7 @@ impl Runner {
             };
             (group, next) = self.compute(page).await?;
         }
+
         Ok(Some(Followed { group, watch }))
     }
 
@@ -147,9 +152,11 @@ impl Runner {
             self.back_off(&refusal).await;
             return Outcome::Unknown;
         }
+
         let place = term.writes.acquire().await.expect("the semaphore is never closed");
         let response = local::transaction(member, &store::request(transaction)).await;
         drop(place);
+
         match response {
             Ok(response) => {
                 let counter = if response.succeeded { &counters.transactions } else { &counters.conflicts };

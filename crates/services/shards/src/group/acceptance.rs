@@ -133,13 +133,16 @@ impl Group {
             self.changed.extend(self.named_shards(either));
             either.drain.iter().for_each(|worker| self.workers.touch(worker, false));
         }
+
         let concerns_all = |spec: &Option<Spec>| spec.as_ref().map(|spec| (spec.replicas, spec.is_stateful()));
         if concerns_all(&old) != concerns_all(&spec) {
             self.changed.extend(self.entries.keys());
         }
+
         if let Some(spec) = spec.as_ref().filter(|spec| spec.rules != *self.planner.rules()) {
             self.planner.set_rules(spec.rules.clone());
         }
+
         self.changed.extend(self.deadlines.shards());
         self.specs.shard_count = spec.as_ref().map_or(0, Spec::shard_count);
         self.specs.in_force = spec;

@@ -130,6 +130,7 @@ impl Deadlines {
         let state = |all: &Deadlines, worker: &str| (all.is_silent(worker), all.is_overdue(worker));
         let concerned = old.debts.iter().chain(&clock.debts).filter(is_silent);
         let before: Vec<_> = concerned.map(|debt| (debt.worker.clone(), state(self, &debt.worker))).collect();
+
         for (worker, _) in &before {
             let silence = self.silent.entry(worker.clone()).or_default();
             let debt = clock.debts.iter().filter(is_silent).find(|debt| debt.worker == *worker);
@@ -140,14 +141,17 @@ impl Deadlines {
                 self.silent.remove(worker);
             }
         }
+
         let is_long =
             |debt: &Debt| matches!(debt.duty, Duty::Serve | Duty::Start | Duty::Release) && debt.stage != Stage::InTime;
         list(&mut self.long_pauses, id, clock.debts.iter().any(is_long));
+
         let was_overdue =
             |worker: &str| old.debts.iter().any(|debt| debt.worker == worker && debt.stage == Stage::Overdue);
         let copies = clock.debts.iter().filter(|debt| (debt.duty, debt.stage) == (Duty::Copy, Stage::Overdue));
         let given_up = copies.filter(|debt| !was_overdue(&debt.worker)).map(|debt| (debt.worker.clone(), true));
         let mut changes: Vec<(String, bool)> = given_up.collect();
+
         if let Some(time) = old.next_milliseconds {
             self.times.remove(&(time, id));
         }
@@ -155,6 +159,7 @@ impl Deadlines {
         if !clock.debts.is_empty() || clock.next_milliseconds.is_some() {
             self.clocks.insert(id, clock);
         }
+
         let changed = before.into_iter().filter(|(worker, old)| *old != state(self, worker));
         changes.extend(changed.map(|(worker, (_, was))| (worker.clone(), was != self.is_overdue(&worker))));
         changes
@@ -213,6 +218,7 @@ impl Group {
             let next_milliseconds = draft.and_then(Draft::next_failure_time);
             return Clock { debts: Vec::new(), next_milliseconds };
         };
+
         let now = self.now_milliseconds;
         let mut clock = Clock { debts: Vec::new(), next_milliseconds: draft.next_failure_time() };
         for (worker, duty) in draft.duties() {
@@ -230,6 +236,7 @@ impl Group {
                 }
                 None => now,
             };
+
             let mut stage = Stage::InTime;
             for (time, next) in self.stages(spec, draft, worker, duty).into_iter().flatten() {
                 match since_milliseconds.saturating_add(time) {
@@ -238,6 +245,7 @@ impl Group {
                 }
             }
             let stage = old.map(|debt| debt.stage).filter(|&stage| stage == Stage::Overdue).unwrap_or(stage);
+
             let create_revision = self.workers.create_revision(worker);
             clock.debts.push(Debt { worker: worker.to_owned(), create_revision, duty, since_milliseconds, stage });
         }

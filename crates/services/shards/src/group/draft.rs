@@ -87,6 +87,7 @@ impl<'a> Draft<'a> {
             None => rebuild(facts.entry).map(|(shard, written)| (Cow::Owned(shard), written))?,
         };
         let mut draft = Draft { facts, shard: before.as_ref().clone(), before, written };
+
         match (facts.has_reports, facts.is_stateful) {
             (true, true) => draft.follow_primary_report(),
             (true, false) => draft.follow_own_reports(),
@@ -96,6 +97,7 @@ impl<'a> Draft<'a> {
         draft.shard.starts_empty &= !draft.may_have_served();
         draft.follow_failures();
         draft.check_primary();
+
         if facts.wanted == 0 {
             let Shard { epoch, releasing, failures, .. } = std::mem::take(&mut draft.shard);
             draft.shard =
@@ -103,6 +105,7 @@ impl<'a> Draft<'a> {
         } else if draft.is_vacant() {
             draft.fill_vacancy();
         }
+
         draft.follow_data_ids();
         draft.end_moves();
         draft.list_dropping();
@@ -194,6 +197,7 @@ impl<'a> Draft<'a> {
             self.shard.cause = format!("{primary} is no longer primary: it has failed: {}", failure.reason);
             return self.set_primary(None);
         }
+
         let may_serve = self.facts.wanted > 0 && self.is_usable(&primary);
         match (self.has_ended(&primary), may_serve) {
             // The history that the backup lacks may have had higher epochs, which other systems remember.
@@ -301,6 +305,7 @@ impl<'a> Draft<'a> {
         if self.facts.wanted == 0 || self.shard.releasing.is_some() || !self.allows(change) {
             return false;
         }
+
         self.shard.cause = match change {
             Change::Start(worker) | Change::Promote(worker) => {
                 self.add(worker);
@@ -328,6 +333,7 @@ impl<'a> Draft<'a> {
                 format!("{} hands over to {worker}: {cause}", self.shard.releasing.as_deref().unwrap_or_default())
             }
         };
+
         self.follow_data_ids();
         self.end_moves();
         self.list_dropping();

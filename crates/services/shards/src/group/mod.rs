@@ -188,6 +188,7 @@ impl Group {
         if keys::group_of(path) != Some(&self.name) {
             return;
         }
+
         self.is_advancing = true;
         let meaning = Key::parse(path).map(|(_, meaning)| meaning);
         match meaning {
@@ -220,6 +221,7 @@ impl Group {
             }
             None => {}
         }
+
         if matches!(
             meaning,
             None | Some(Key::Spec | Key::Retry | Key::Worker(_) | Key::Evicted(_) | Key::Report { .. })

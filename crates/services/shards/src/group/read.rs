@@ -180,6 +180,7 @@ impl Group {
                     since_unix_milliseconds: record.absent_since_milliseconds.unwrap_or(self.now_milliseconds),
                 },
             };
+
             let load = node.map(|node| self.planner.load(node).into()).unwrap_or_default();
             WorkerView {
                 name: name.clone(),
@@ -233,10 +234,12 @@ impl Group {
             return Some(plain(vec![format!("{name} does not change, because the group has no accepted spec.")]));
         }
         let Some(draft) = self.draft(id) else { return Some(plain(vec![status::damage(name) + "."])) };
+
         let waits = self.waits(name, &draft);
         let Some(mut explanation) = self.planner.explain(id, now_milliseconds) else {
             return Some(plain([format!("The spec has removed {name}.")].into_iter().chain(waits).collect()));
         };
+
         // The planner counts a successor as the primary.
         explanation.primary = stored.primary.clone().filter(|_| !draft.has_new_epoch());
         explanation.epoch = Some(stored.epoch).filter(|&epoch| epoch > 0);
@@ -250,6 +253,7 @@ impl Group {
         }
         let summary = summary.or_else(|| draft.describe_lost_data().next()).unwrap_or_else(|| explanation.summary());
         explanation.notes.splice(0..0, waits);
+
         let mut lines = explanation.lines();
         lines.extend((!stored.cause.is_empty()).then(|| format!("Last step: {}.", stored.cause)));
         let answers = explanation.groups.into_iter().map(|group| Answer {
@@ -298,6 +302,7 @@ impl Group {
             None if self.spec().is_none() => return Err(format!("the group {} has no accepted spec", self.name)),
             None => self.planner.clone(),
         };
+
         for (name, worker) in &what_if.add {
             if !keys::is_name(name) {
                 return Err(format!("cannot add the worker {name:?}: {NAME_RULE}"));
@@ -307,6 +312,7 @@ impl Group {
             }
             planner.put_node(workers::node(name, worker));
         }
+
         for name in &what_if.remove {
             let id = planner.node_id(name);
             let id = id.ok_or_else(|| format!("cannot remove the worker {name}: the group has no such worker"))?;
@@ -317,6 +323,7 @@ impl Group {
             };
             planner.put_node(node);
         }
+
         Ok(plan(&mut planner, now_milliseconds))
     }
 }

@@ -137,6 +137,7 @@ impl Group {
             None => None,
         };
         let clock = self.clock(id, draft.as_ref());
+
         let is_filled = |holder: &&Holder| {
             holder.is_filling && draft.as_ref().is_some_and(|it| has(&it.shard.in_sync, &holder.worker))
         };
@@ -144,6 +145,7 @@ impl Group {
         let failed_on = draft.iter().flat_map(|it| it.shard.failures.keys().chain(it.before.failures.keys()));
         let failed_on = failed_on.cloned().collect();
         let planned = draft.filter(|_| facts.wanted > 0).map(|draft| self.for_planner(id, facts, &draft));
+
         self.totals.replace(id, entry.tally, tally);
         self.failures.set(id, failed_on);
         self.writer.queue(id, urgency);
@@ -154,6 +156,7 @@ impl Group {
             Some(shard) => self.planner.put_shard(id, shard),
             None => self.planner.remove_shard(id),
         }
+
         if is_unused {
             self.entries.remove(&id);
             if self.entries_of(id.set).next().is_none() {
@@ -205,6 +208,7 @@ impl Group {
             })
         };
         let pin = self.spec().filter(|spec| !spec.pin.is_empty()).and_then(|spec| spec.pin.get(&self.shard_name(id)));
+
         placement::Shard {
             wanted: facts.wanted,
             replicas: shard.replicas.iter().filter_map(replica).collect(),

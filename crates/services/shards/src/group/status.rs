@@ -44,6 +44,7 @@ impl Tally {
             let missing_replicas = facts.wanted;
             return Tally { lacks_primary: is_wanted, missing_replicas, is_damaged: true, ..Tally::default() };
         };
+
         let shard = &draft.shard;
         let works = |worker: &&String| draft.is_usable(worker) && !draft.reports_failure(worker);
         let in_sync = shard.in_sync.iter().filter(works).filter(|it| has(&draft.before.in_sync, it)).count();
@@ -52,6 +53,7 @@ impl Tally {
         let is_unserved = is_wanted && !draft.is_served();
         // A move also awaits the report in which the primary lists the new replica. A repair shows in the health.
         let is_moving = !shard.leaving.is_empty() && shard.primary.is_some() && in_sync < running;
+
         let small = |count: usize| u8::try_from(count).unwrap_or(u8::MAX);
         Tally {
             lacks_primary,
@@ -191,6 +193,7 @@ impl Group {
         let uncounted = self.workers.noted().map(|(name, record)| (name.clone(), record.uncounted_bytes()));
         let silent = self.deadlines.silent().filter_map(|name| Some((name.clone(), self.silence(name)?)));
         let waits = self.totals.awaited_reports > 0 || self.totals.retries > 0 || self.gathering.deadline().is_some();
+
         Status {
             health: self.health(),
             settled: is_idle && (self.spec().is_none() || !waits),

@@ -59,17 +59,20 @@ impl Record {
             self.value = status.last_seen.get(name).cloned().unwrap_or_default();
             self.had_good_value = true;
         }
+
         let (value, error) = self.value.followed_by(key.value);
         // The key may have turned bad after the last status.
         let was_ignored = status.and_then(|status| status.ignored.get(name)).is_some_and(|reason| reason != NO_LEASE);
         let is_rewritten = is_first && key.mod_revision > key.create_revision && !was_ignored;
         self.had_good_value |= error.is_none() || (is_rewritten && Worker::tells_data_id(key.value));
+
         let grown = self.value.disk.zip(value.disk).map_or(u64::MAX, |(old, new)| old.free.saturating_sub(new.free));
         let stored = status.filter(|it| it.revision >= key.mod_revision).and_then(|it| it.uncounted_bytes.get(name));
         // The same figure again is no new measurement.
         if value.disk != self.value.disk || is_first {
             self.uncounted_bytes = [stored.copied().unwrap_or(0), self.uncounted_bytes[0].saturating_sub(grown)];
         }
+
         self.value = value;
         if !keys::is_name(name) {
             self.problem = Some(format!("its name is invalid: {NAME_RULE}"));
@@ -279,6 +282,7 @@ impl Workers {
                 *concerns_shards = true;
             }
         }
+
         while self.registered < limit
             && let Some((_, name)) = self.waiting.pop_first()
         {

@@ -223,6 +223,7 @@ impl Group {
             shards: BTreeSet::new(),
             most_shards: fitting.min(self.writer.most_shards.unwrap_or(usize::MAX)).max(1),
         };
+
         self.add_queue(&mut round, Urgency::NewPrimary);
         if round.shards.is_empty() && self.gathering.deadline().is_none() {
             let steps = self.planner.steps(self.now_milliseconds, round.most_shards);
@@ -232,6 +233,7 @@ impl Group {
                 self.add_queue(&mut round, Urgency::Routine);
             }
         }
+
         if round.shards.is_empty() {
             return None;
         }

@@ -72,6 +72,7 @@ impl Announcements {
         if leader != Some(announced.leader) || now.monotonic() > announced.until {
             return self.forget_announced(environment, connections);
         }
+
         if announced.branch.is_none()
             && let Some((committed, applied)) = base
             && applied.0 >= announced.after
@@ -82,6 +83,7 @@ impl Announcements {
                 return self.forget_announced(environment, connections);
             }
         }
+
         let Some(branch) = announced.branch.as_mut().filter(|branch| !branch.is_whole()) else { return };
         if branch.go_on(environment.options.limits.deleted_per_turn.max(1) as u64) {
             environment.effects.send.push((announced.leader, PeerMessage::Branched { after: announced.after }));

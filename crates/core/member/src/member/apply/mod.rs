@@ -76,10 +76,12 @@ impl StateMachine {
         let positions = raft.positions();
         // A snapshot may have overtaken the entry that was being prepared.
         self.ahead.drop_through(positions.applied);
+
         let adopts = positions.leads && leading_term == Some(positions.ballot.term);
         if adopts || most == 0 || positions.applied >= positions.commit || replaces_state {
             return most;
         }
+
         let mut weight = 0usize;
         let mut next = None;
         for (index, entry) in raft.unapplied().take_while(|(index, _)| *index <= positions.commit) {
@@ -94,6 +96,7 @@ impl StateMachine {
             }
             weight += entry.weight();
         }
+
         match next {
             None => most,
             // The entries before the long one are applied first.

@@ -67,6 +67,7 @@ impl Task {
             // Half of `change_bytes` leaves room for the item that exceeds the budget, and for the encoding of the
             // edits.
             transaction.set_budget(limits.step_rows as u64, limits.entry_bytes.min(limits.change_bytes / 2) as u64);
+
             let step = match self {
                 Task::Request(request) => {
                     let step = protocol.step(&call.context, &mut transaction, &request.bytes, &request.cursor);
@@ -78,10 +79,12 @@ impl Task {
                     None
                 }
             };
+
             let is_postponed = transaction.is_postponed();
             let delta = transaction.finish();
             Decided { step, delta, is_postponed }
         };
+
         let (decided, work) = Work::of(|| contain(protocol.id(), call.limit, decide));
         // Inside `contain`, a failure of this assert would count as a panic of the protocol.
         if let Ok(Decided { delta: None, .. }) = &decided {

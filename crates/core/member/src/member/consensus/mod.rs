@@ -49,6 +49,7 @@ impl Consensus {
         let timers = Timers::new(options.pacing(), seed, now.nanoseconds);
         let guard = CommitGuard::new(&recovered);
         let raft = Raft::restore(config, recovered);
+
         let raft_status = raft.status();
         let soft_state = SoftState {
             role: raft_status.role,
@@ -56,6 +57,7 @@ impl Consensus {
             leader: raft_status.leader,
             cause: raft_status.cause,
         };
+
         Consensus {
             raft,
             timers,

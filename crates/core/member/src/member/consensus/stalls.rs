@@ -122,10 +122,12 @@ impl Stalls {
         if stall < STALL_MIN && self.longest.0 == Duration::ZERO {
             return;
         }
+
         let timing = environment.options.timeouts();
         self.note(now.monotonic(), stall, timing);
         let allowance = self.allowance(now.monotonic(), timing);
         timers.allow(allowance.as_nanos());
+
         if allowance == Duration::ZERO {
             self.reported_allowance = Duration::ZERO;
         } else if allowance > self.reported_allowance.saturating_add(self.reported_allowance / 4) {

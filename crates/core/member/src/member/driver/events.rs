@@ -23,6 +23,7 @@ impl Member {
         self.requests.set_now(now);
         environment.diary.turn(now, consensus.next_timer());
         consensus.check_own_stall(environment, now);
+
         match event {
             Event::Tick => self.tick(now),
             Event::Peer { from, message } => self.received(now, from, message),
@@ -126,10 +127,12 @@ impl Member {
         if self.stops_at(conflict) {
             return;
         }
+
         if self.consensus.soft_state().leader == Some(from) && matches!(message, PeerMessage::Raft(_)) {
             self.lease_ages.count_lease_time(&self.environment, self.consensus.soft_state().term);
         }
         self.progress.note_message(&mut self.environment, &self.consensus, from, &message);
+
         let Member { environment, consensus, connections, machine, .. } = self;
         match message {
             PeerMessage::Raft(envelope) => self.received_raft(now, from, envelope),
@@ -244,11 +247,13 @@ impl Member {
         if self.leader.is_active() && late > self.environment.options.timeouts().heartbeat {
             self.leader.note_late_heartbeat();
         }
+
         if self.consensus.next_timer() <= now.monotonic() {
             // An event of this turn may have reset the timers, such as a message from the leader or a granted vote.
             let effects = self.drain_raft(0);
             self.handle_raft_effects(now, effects);
         }
+
         while let Some(timer) = self.consensus.due_timer(now) {
             // A leader never skips its election timeout, which drives CheckQuorum and aborts a stalled transfer.
             let campaigns = timer == TimerEvent::ElectionTimeout && self.consensus.soft_state().role != Role::Leader;
@@ -265,6 +270,7 @@ impl Member {
                 && (waits
                     || self.repair.state.skips_campaign()
                     || self.storage.space.lets_others_campaign(&self.environment, &self.consensus, &self.connections));
+
             if !passes {
                 if campaigns {
                     let Member { environment, consensus, machine, cluster, .. } = &*self;
@@ -273,6 +279,7 @@ impl Member {
                 self.consensus.step(timer.into());
             }
         }
+
         if now.monotonic() >= self.upkeep_at {
             self.upkeep(now);
         }
@@ -282,6 +289,7 @@ impl Member {
     fn upkeep(&mut self, now: Now) {
         self.upkeep_at = now.monotonic().saturating_add(self.environment.options.timeouts().heartbeat);
         self.requests.forwarder.expire(now.monotonic());
+
         self.repair.digests.send_digest(
             &mut self.environment,
             &self.connections,
@@ -291,9 +299,11 @@ impl Member {
         );
         let check = self.repair.digests.check_mismatch_timeout(&self.consensus, now);
         self.hash_checked(now, check);
+
         if let Some(request) = self.cluster.state.introduce_itself(&self.environment, &self.consensus, now) {
             self.requests.forwarder.post_without_reply(now.monotonic(), request);
         }
+
         self.repair.state.ask_for_state(&mut self.environment, &self.consensus, &self.connections, &self.machine, now);
         self.check_disk_space(now);
         self.cluster.bootstrap.check_bootstrap(
@@ -303,6 +313,7 @@ impl Member {
             &self.cluster.state,
             now,
         );
+
         self.storage.check_catch_up(&mut self.environment, &mut self.consensus, &self.connections, now);
         self.progress.check_progress(&mut self.environment, &mut self.consensus, &self.connections, now);
         self.hearing.ping(&mut self.environment, &self.consensus, &self.connections, now);

@@ -89,6 +89,7 @@ impl Member {
         let connections = Connections::new(Release::own(&protocols, options.peer_version));
         let environment = Environment::new(options, Protocols::new(protocols), consensus.raft().last(), now);
         let cluster = Cluster::restore(consensus.raft(), connections.own(), &environment.options.limits, now);
+
         Member {
             random,
             upkeep_at: now.monotonic(),
@@ -163,6 +164,7 @@ impl Member {
             leader_in_reach(consensus, is_repairing).filter(|_| self.progress.stall(environment, consensus).is_none());
         let reaches_leader = leader.is_some_and(|leader| leads || connections.is_connected(leader));
         let serves = reaches_leader && !storage.catch_up.is_far_behind(machine, self.leader.is_active());
+
         let refusing = cluster.joining.refusing_peers(consensus, connections, machine, &cluster.state);
         let is_disk_stalled = |id| self.progress.is_disk_stalled(environment, consensus, id);
         let mut findings = self.progress.findings(environment, consensus, refusing);
@@ -171,6 +173,7 @@ impl Member {
         if self.leader.active().is_some_and(is_history_short) {
             findings.push(Finding { member: environment.options.id, kind: FindingKind::ShortHistory });
         }
+
         let expired = self.leader.work().iter().map(|(id, work)| (*id, work.expired));
         Status {
             id: environment.options.id,

@@ -13,10 +13,12 @@ impl Member {
         // The membership comes first, so that the diary knows the names of new members.
         self.cluster.state.follow_membership(&mut self.environment, &self.consensus, self.repair.log.ensemble_id());
         effects.events.iter().for_each(|event| self.environment.diary.record_raft_event(event));
+
         self.changes_committed(now, &effects.apply);
         if let Some(soft_state) = effects.soft_state {
             self.soft_state_changed(now, soft_state);
         }
+
         for committed in effects.apply {
             let id = LogId::new(committed.term, committed.index);
             self.apply(now, committed.index, &committed.body);
@@ -30,6 +32,7 @@ impl Member {
             self.cluster.changes.settled_by(&self.consensus, &committed);
             self.consensus.note_commit(&mut self.environment, id);
         }
+
         self.start_leading(now);
         for (tag, index) in effects.reads {
             if let Some(leading) = self.leader.active_mut() {
@@ -38,6 +41,7 @@ impl Member {
                 self.respond_from(now, responses);
             }
         }
+
         for (tag, refusal) in effects.refused {
             self.refused(now, tag, refusal);
         }
@@ -46,7 +50,9 @@ impl Member {
             self.respond_from(now, response);
         }
         self.requests.forwarder.applied(self.machine.applied().0);
+
         effects.send.into_iter().for_each(|outgoing| self.consensus.queue(outgoing));
+
         if let Some(write) = effects.write {
             self.environment.diary.began_to_write(write.ticket);
             self.progress.note_write(&self.environment, write.ticket);
@@ -55,6 +61,7 @@ impl Member {
             }
             self.environment.effects.write.push(write);
         }
+
         for peer in effects.snapshots {
             self.storage.send_state(
                 &mut self.environment,
@@ -97,12 +104,14 @@ impl Member {
         let led = (self.consensus.soft_state().role == Role::Leader).then_some(self.consensus.soft_state().term);
         let lost_leadership = led.is_some_and(|term| soft_state.role != Role::Leader || soft_state.term != term);
         self.consensus.set_soft_state(soft_state);
+
         if lost_leadership {
             self.cluster.leadership_ended();
             let mut responses = self.leader.end_warm_up();
             responses.extend(self.leader.resign(&mut self.environment));
             self.respond_from(now, responses);
         }
+
         if leader_changed {
             self.progress.restart_progress(&self.environment, &self.consensus);
             self.requests.forwarder.leader_changed();
@@ -114,6 +123,7 @@ impl Member {
                 judge_peers(&mut self.consensus, &self.connections, &self.storage.space);
             }
         }
+
         self.requests.retry_now();
     }
 

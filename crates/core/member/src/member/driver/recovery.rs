@@ -23,9 +23,11 @@ impl Member {
             }
             self.storage.note_unreadable_entry(&mut self.environment, &self.consensus, fetch.first.index, description);
         }
+
         if let Reader::Peer(id) = fetch.reader {
             self.storage.catch_up.keep_log_for(id);
         }
+
         match fetch.reader {
             Reader::Driver => self.repair.state.fetched_for_repair(
                 &mut self.environment,

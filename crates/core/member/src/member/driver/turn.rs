@@ -164,6 +164,7 @@ impl Member {
         let Member { environment, consensus, connections, cluster, .. } = self;
         let timeout = environment.request_timeout();
         let Some(leading) = self.leader.active_mut() else { return };
+
         match leader_request {
             LeaderRequest::Decide { protocol, client, stream, request } => {
                 let request = Request::new(requester, protocol, client, stream, request, now.monotonic());
@@ -214,12 +215,15 @@ impl Member {
             &mut self.random,
             is_ready,
         );
+
         while let Some((requester, change)) = self.cluster.changes.next_waiting(&self.consensus, &self.cluster.state) {
             self.change_members(now, requester, change);
         }
+
         let Some(leading) = self.leader.active_mut() else { return };
         self.cluster.check_level(&self.environment, &mut self.consensus, &self.connections, now);
         leading.throttle(self.consensus.is_disk_behind(&self.environment) || self.storage.holds_writes_back());
+
         // The first requests of a new ensemble wait for its ID, and those of an old one for the base level.
         let may_decide = self.cluster.state.ensemble_id() != 0 && self.cluster.state.has_base_level();
         for round in 0.. {
@@ -234,6 +238,7 @@ impl Member {
                 break;
             }
         }
+
         self.leader.report_unfinished_work(&mut self.consensus);
         let declined =
             self.leader.finish_turn(&mut self.environment, &self.consensus, &self.connections, now, may_decide);

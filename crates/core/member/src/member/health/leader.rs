@@ -249,6 +249,7 @@ impl LeaderProgress {
         let timeout = stall_timeout(environment, consensus);
         let raft_status = consensus.raft().status();
         let Some(leading) = raft_status.leading else { return };
+
         self.replication.followers.retain(|id, _| leading.peers.contains_key(id));
         for (&id, peer) in &leading.peers {
             let follower = self.replication.followers.entry(id).or_insert_with(|| Follower::new(awake));
@@ -259,12 +260,14 @@ impl LeaderProgress {
                 self.remember(environment, id, FindingKind::SendsNoRequests, LINK_MEMORY);
             }
         }
+
         let replication = &mut self.replication;
         if std::mem::replace(&mut replication.commit, raft_status.commit) != raft_status.commit
             || raft_status.commit == raft_status.last.index
         {
             replication.committed_at = awake;
         }
+
         let timeout = timeout * (1 << self.step_downs.count);
         if awake - replication.committed_at >= timeout {
             self.step_down_if_stalled(environment, consensus, disk, timeout);

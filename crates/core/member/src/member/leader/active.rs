@@ -193,6 +193,7 @@ impl LeaderState {
                 }
                 None => break,
             };
+
             self.decider.report.requests += u64::from(request.began.is_none());
             request.began.get_or_insert(context.now.monotonic());
             let has_tables = protocols.optional_tables(request.protocol).is_subset(&context.level.tables);

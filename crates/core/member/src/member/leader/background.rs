@@ -121,6 +121,7 @@ impl BackgroundQueue {
         let call = Call { limit: (context.limits.step_rows as u64).saturating_mul(MOST_STEPS), ..call };
         let attempts = if is_short { 0 } else { ATTEMPTS };
         let stage = Stage::Waiting;
+
         self.queue.push_back(Background {
             protocol,
             task,
@@ -197,6 +198,7 @@ impl BackgroundQueue {
     /// Advances the running decision by one turn's work.
     pub(super) fn advance(&mut self, decider: &mut Decider, context: &mut DecisionContext<'_>) {
         self.start_job(decider, context);
+
         let Some(mut first) = self.queue.pop_front() else { return };
         let applying = match std::mem::replace(&mut first.stage, Stage::Waiting) {
             Stage::Decided(result) => self.begin_to_apply(decider, context, first, *result),
@@ -206,10 +208,12 @@ impl BackgroundQueue {
             }
         };
         let Some((mut first, mut applying)) = applying else { return };
+
         if let Some(branch) = applying.branch.take_if(|_| decider.working.state().revision() > first.revision) {
             give_up_branch(decider, branch.abandon(), applying.is_long);
             return self.reserve_more(decider, first);
         }
+
         let most = context.limits.deleted_per_turn.max(1) as u64;
         if applying.branch.as_mut().is_none_or(|branch| branch.go_on(most)) {
             let whole_at = *applying.whole_at.get_or_insert(context.awake);
@@ -219,6 +223,7 @@ impl BackgroundQueue {
             if others_wait || context.awake - whole_at > (whole_at - applying.began).max(context.timeout) {
                 applying.followers.1.clear();
             }
+
             if applying.followers.1.is_empty()
                 && decider.report.announcement.is_none()
                 && decider.working.takes_more(context.limits)
@@ -226,6 +231,7 @@ impl BackgroundQueue {
                 return self.merge(decider, context, first, *applying);
             }
         }
+
         first.stage = Stage::Applying(applying);
         self.queue.push_front(first);
     }
@@ -269,6 +275,7 @@ impl BackgroundQueue {
                 return None;
             }
         };
+
         if let Some(decline) = too_large(context, &first.task, &decided) {
             decider.decline(context, first.task, decline);
             return None;
@@ -277,6 +284,7 @@ impl BackgroundQueue {
             self.reserve_more(decider, first);
             return None;
         }
+
         let base = first.base.as_ref().expect("a job has a state");
         let fits = |delta: &&Bytes| has_same_owners(delta, base, decider.working.state());
         let branch =
@@ -285,6 +293,7 @@ impl BackgroundQueue {
             self.decide_again(first);
             return None;
         }
+
         // A rollback of another decision must restore the very tables on which the branch is based.
         decider.working.save();
         let is_long = takes_long(decider.working.state(), decided.delta.as_deref().into_iter(), context.limits);

@@ -72,10 +72,12 @@ impl Decider {
             self.undo(context);
             return self.decline(context, task, decline);
         }
+
         self.note(advance, context.awake);
         self.working.count(protocol.id(), decided.delta.as_ref().map_or(0, Bytes::len));
         let is_idle = matches!(task, Task::Expiry(..)) && decided.delta.as_deref().is_some_and(has_one_edit);
         let revoking = self.note(decided.delta, context.awake);
+
         match (task, decided.step) {
             (Task::Request(request), Some(Step::Done(reply))) => self.replies.reply(&request, reply, revoking),
             (Task::Request(request), Some(Step::More(cursor))) => {

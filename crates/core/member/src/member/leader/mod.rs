@@ -144,11 +144,13 @@ impl Leader {
     ) {
         assert!(consensus.soft_state().role == Role::Leader, "only an elected member starts to lead");
         assert!(!self.is_active(), "an active leader does not start again");
+
         let Some((tail, weight)) = short_tail(environment, consensus, machine) else {
             return self.warm_up.begin(environment, consensus, machine, now);
         };
         let unapplied = consensus.raft().last().index.ahead_of(machine.applied());
         debug_assert!(tail.len() as u64 == unapplied, "a new leader starts from its whole log");
+
         self.replayed += weight as u64;
         let (since, backlog) = self.warm_up.finish();
         lease_ages.begin_to_lead(tail.iter().filter_map(|(_, batch)| batch.as_ref()), now.unix_milliseconds);
@@ -161,6 +163,7 @@ impl Leader {
             }
             Err(reason) => return environment.fail(DiaryKind::Fatal, reason),
         }
+
         if let Some(since) = since {
             let took = now.monotonic().since(since).as_millis();
             environment.diary.note(DiaryKind::Readiness, format!("log applied after {took} ms, serving"));

@@ -82,12 +82,14 @@ fn admit_growth(
     if (grown == 0 && overhead(after, owner) <= overhead(before, owner)) || fills_only_cache(owner, before, after) {
         return Ok(());
     }
+
     let is_rewritten = |bytes: u64, limit: u64, tables: &[TableSpec]| {
         let allowance = (HEADER_BYTES * rows_in(after, tables) as u64).min(limit / 4);
         after.rows() <= before.rows()
             && bytes <= limit + limit / 64 + allowance.max(HEADER_BYTES)
             && (grown <= HEADER_BYTES || grown <= HEADER_BYTES * puts(delta))
     };
+
     if let Some(limit) = context.limits.quota_bytes_of(owner.id())
         && grown > 0
         && own > limit
@@ -95,12 +97,14 @@ fn admit_growth(
     {
         return Err(OverQuota { bytes: own, limit });
     }
+
     let bytes = context.quota.counted_bytes(after);
     let limit = context.quota.hard_bytes;
     let reserve = context.quota.reserve_bytes;
     if bytes <= limit || own + overhead(after, owner) <= reserve || bytes <= context.quota.counted_bytes(before) {
         return Ok(());
     }
+
     let others = context.protocols.iter().filter(|other| other.id() != owner.id());
     let in_reserves: u64 =
         others.map(|other| (used(after, other.as_ref()) + overhead(after, other.as_ref())).min(reserve)).sum();

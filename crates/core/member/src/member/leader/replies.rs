@@ -218,12 +218,14 @@ impl Replies {
                 }
             }
         }
+
         match pipeline.responses_of_last() {
             Some(waiting) => {
                 waiting.extend(leases.into_iter().map(|response| HeldResponse { response, is_begun: false }));
             }
             None => responses.extend(leases),
         }
+
         // If the last entry that the verdicts saw is still in flight, they wait for its commit. Otherwise they are sent
         // now. The requesting member must apply both that entry and the read index before it replies.
         let seen = barrier.seen.max(index);
@@ -232,6 +234,7 @@ impl Replies {
             Some(waiting) => waiting.extend(verdicts.map(|verdict| verdict.hold(seen))),
             None => responses.extend(verdicts.map(|verdict| verdict.into_response(seen))),
         }
+
         responses
     }
 

@@ -81,6 +81,7 @@ pub(super) fn short_tail(
     {
         return None;
     }
+
     let mut weight = 0;
     let mut tail = Vec::new();
     for (index, entry) in consensus.raft().entries_after(machine.applied()) {
@@ -90,6 +91,7 @@ pub(super) fn short_tail(
         if weight > environment.applied_per_turn() || takes_long(&entry.body) {
             return None;
         }
+
         tail.push(match &entry.body {
             Body::Command(batch) => (index, Some(batch.clone())),
             Body::Noop | Body::Membership(_) => (index, None),

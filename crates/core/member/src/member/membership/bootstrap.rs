@@ -154,6 +154,7 @@ impl Bootstrap {
         {
             return;
         }
+
         let silent = names(environment, self.silent_members(environment, consensus));
         if !silent.is_empty() && self.have_data.is_empty() {
             let result = if environment.options.limits.bootstrap_waits_for_all() {
@@ -223,14 +224,17 @@ impl Bootstrap {
         if let Some(reason) = self.veto(environment, consensus, machine, membership_state) {
             return Some(reason);
         }
+
         let is_wanted =
             |peer: &NodeId| !connections.is_connected(*peer) && is_refusal_relevant(environment, consensus, *peer);
         if let Some((peer, reason)) = self.refusals.iter().find(|(peer, _)| is_wanted(peer)) {
             return Some(format!("{} refuses this member: {reason}", environment.diary.name(*peer)));
         }
+
         if !self.delays_bootstrap(environment, consensus, machine, membership_state) {
             return None;
         }
+
         let have_data = names(environment, self.have_data.iter().copied());
         if !have_data.is_empty() {
             return Some(format!("this member has no data, and waits for a leader with the data of {have_data}"));
@@ -238,6 +242,7 @@ impl Bootstrap {
         if self.silent_members(environment, consensus).next().is_none() {
             return Some("the bootstrap of a new cluster first listens for members with data".into());
         }
+
         let key = if environment.options.limits.bootstrap_waits_for_all() {
             "bootstrap.require_all"
         } else {

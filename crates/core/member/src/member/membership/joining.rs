@@ -154,6 +154,7 @@ impl Joining {
         if !changes.may_change_members(consensus, membership_state) {
             return Err(Refused::ChangeInFlight.to_string());
         }
+
         let present = consensus.raft().membership().clone();
         let add = |membership: &Membership, learner: bool| {
             let roster = Roster::of(membership);
@@ -167,9 +168,11 @@ impl Joining {
             );
             added.map(|(membership, _)| membership).map_err(|refused| refused.to_string())
         };
+
         let Some(holder) = present.members().into_iter().find(|member| id_of(*member) == id) else {
             return Ok((add(&present, false)?, JoinAnswer::Adding));
         };
+
         self.check_replacement(environment, consensus, membership_state, holder, request)?;
         assert!(holder <= number, "a join request never removes a successor");
         let (without, _) =
@@ -199,6 +202,7 @@ impl Joining {
                 "ID {id} belongs to the member at {peer}: use another ID, or `conclave member remove {id}`"
             ));
         }
+
         if holder > number || (holder == number && !request.is_refused) {
             return Err(format!(
                 "member {id} is in the cluster, and waits for connections from the other members to {peer}"
@@ -208,6 +212,7 @@ impl Joining {
         if voters.contains(&holder) && voters.len() < VOTERS_MIN {
             return Err(format!("ID {id} belongs to a voter, and a replacement needs at least {VOTERS_MIN} voters"));
         }
+
         let awake = environment.clock.awake();
         let limit = environment.options.limits.replace_after;
         let silent = &mut self.silent_since;

@@ -174,6 +174,7 @@ impl Cluster {
             let leader = consensus.soft_state().leader;
             return JoinAnswer::NotLeader(leader.and_then(|id| members.get(id)).map(|entry| entry.address.clone()));
         }
+
         let context = change_context(environment, now);
         let (membership, answer) =
             match self.joining.plan_join(environment, consensus, &self.state, &self.changes, context, request) {
@@ -183,10 +184,12 @@ impl Cluster {
         if let Some(refusal) = consensus.raft().refusal_of_change(&membership) {
             return JoinAnswer::Waiting(Refused::of(refusal).unwrap_or(Refused::ChangeInFlight).to_string());
         }
+
         let MemberAddress { id, name, peer, .. } = &request.member;
         let step = if answer == JoinAnswer::Adding { "adding it" } else { "removing the previous member with its ID" };
         let text = format!("{name} (ID {}) at {peer} asks to join with an empty data folder: {step}", id_of(*id));
         environment.diary.note(DiaryKind::Membership, text);
+
         let tag = consensus.new_tag();
         consensus.step(Input::Reconfigure(tag, membership));
         answer

@@ -166,12 +166,14 @@ impl MembershipState {
         if self.applied != self.newest {
             return None;
         }
+
         let id = environment.options.id;
         let (Some(known), Some(own)) = (self.members.get(id), environment.options.own()) else { return None };
         if known.address == *own {
             self.introduce_at = None;
             return None;
         }
+
         self.introduce_at = Some(now.monotonic().saturating_add(INTRODUCE_EVERY));
         let MemberAddress { name, peer, mut client, priority, .. } = own.clone();
         // An empty address removes a port that is no longer configured.
@@ -251,10 +253,12 @@ impl MembershipState {
             }
             return;
         }
+
         // After a real removal, all connections close, and the peer repeats its report.
         if is_joining && !connections.connected().is_empty() {
             return;
         }
+
         if self.retires_at.is_none() {
             let name = environment.diary.name(by);
             environment.diary.note(DiaryKind::Membership, format!("{name} reports: this member was removed"));

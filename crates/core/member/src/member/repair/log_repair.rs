@@ -189,6 +189,7 @@ impl LogRepair {
             return false;
         };
         span.last = span.last.min(held.last);
+
         if source == own {
             environment.effects.fetch.push(Fetch {
                 reader: Reader::SetAside(own),
@@ -203,6 +204,7 @@ impl LogRepair {
             let request = RepairMessage::WantEntries { first, last: span.last.index };
             environment.effects.send.push((source, PeerMessage::Repair(request)));
         }
+
         self.step = Some(Step { source, span, until: now.monotonic().saturating_add(RESPONSE_TIMEOUT) });
         true
     }
@@ -300,6 +302,7 @@ impl LogRepair {
         } else {
             (Reader::SetAside(peer), self.set_aside.holding(first).map(|span| span.last.index))
         };
+
         if let Some(end) = end {
             if self.reading_for.insert(peer) {
                 environment.effects.fetch.push(Fetch {
@@ -311,6 +314,7 @@ impl LogRepair {
             }
             return;
         }
+
         let held = is_in_log.then(|| consensus.raft().entries_after(first.index.previous())).into_iter().flatten();
         let wanted = held.take_while(|(index, entry)| *index <= last && entry.term == first.term);
         let entries = first_entries(wanted.map(|(_, entry)| entry), environment.applied_per_turn());

@@ -184,6 +184,7 @@ impl StateRepair {
         if self.replaces_state() {
             return false;
         }
+
         let Divergence { index, own, others } = divergence;
         let next = if is_leading { "transfers leadership, " } else { "" };
         environment.diary.note(
@@ -193,6 +194,7 @@ impl StateRepair {
                  serving and is repaired from the leader"
             ),
         );
+
         // The majority may have lost writes by a start from an old data folder. This state may be their only copy.
         let alone = disks.budget().is_tight;
         let meta = consensus.raft().meta_at(machine.applied());
@@ -370,9 +372,11 @@ impl StateRepair {
             }
             return None;
         }
+
         if received.reached == machine.applied() {
             return Some((received.taken_at, received.state));
         }
+
         let fetch = consensus.raft().fetch_after(Reader::Driver, received.reached, environment.applied_per_turn());
         if fetch.is_none() || !received.fetched.is_empty() {
             environment.needs_next_turn = true;
@@ -410,6 +414,7 @@ impl StateRepair {
             weight += entry.weight();
             count += 1;
         }
+
         *fetched = fetched.part(fetched.len().min(count)..);
         // Free compacted history, or the state would keep every old row of the whole log.
         let added = usize::try_from(state.history_steps().saturating_sub(steps)).unwrap_or(usize::MAX);

@@ -37,6 +37,7 @@ impl QuotaState {
             return None;
         }
         *self = now;
+
         let text = match now {
             QuotaState::Full => format!(
                 "quota exceeded: data size {bytes}, quota.hard_bytes = {hard}. Protocols beyond their reserve cannot \

@@ -27,12 +27,14 @@ pub(in crate::member) fn members(
         Some(leading) => leading.peers.get(&id).map(|peer| peer.matched.0),
         None => None,
     };
+
     let committed = membership_state.members();
     let mut known: Vec<&MemberAddress> = committed.list.iter().map(|entry| &entry.address).collect();
     if known.is_empty() {
         // No membership is committed yet, so show the configured members.
         known = environment.options.members.iter().collect();
     }
+
     let members = known.into_iter().map(|member| MemberStatus {
         id: member.id,
         name: member.name.clone(),

@@ -175,6 +175,7 @@ impl Forwarder {
             self.fail(tag, Failure::NotApplied(Reason::StreamBroken));
             return;
         }
+
         if leader_request == LeaderRequest::Barrier
             && let Some(last) = self.unsent.last()
             && let Some(shared) = self.pending.get_mut(*last)
@@ -183,6 +184,7 @@ impl Forwarder {
             shared.joined.push(tag);
             return;
         }
+
         let trace = RequestTrace { posted: now.as_nanos(), ..RequestTrace::default() };
         let pending = PendingRequest::new(Some(tag), stream, leader_request, now + self.timeout);
         self.add(PendingRequest { is_urgent, trace, ..pending });
@@ -305,10 +307,12 @@ impl Forwarder {
         if matches!(outcome, LeaderResponse::Declined(Decline::NotLeader)) {
             return self.put_back(number);
         }
+
         let mut pending = self.remove(number).expect("the request was just found");
         pending.trace.responded = Some(self.tracer.now.as_nanos());
         // The old leader's response is valid even if the request is already queued for a retry.
         self.unsent.remove(&number);
+
         let (outcome, failure): (_, fn(Reason) -> Failure) = match outcome {
             LeaderResponse::Unfinished(refusal) => (*refusal, Failure::Unknown),
             outcome => (outcome, Failure::NotApplied),
@@ -355,6 +359,7 @@ impl Forwarder {
                 self.give_up(&pending, &Failure::Unknown(Reason::LeaderLost));
             }
         }
+
         self.prune_stream(pending.stream);
     }
 

@@ -176,6 +176,7 @@ impl Requests {
             if let LeaderResponse::Decided { index, .. } = &outcome {
                 debug_assert!(*index <= consensus.raft().positions().commit.0, "a reply leaves only after its commit");
             }
+
             if requester.member == environment.options.id {
                 self.handle_response(
                     environment,

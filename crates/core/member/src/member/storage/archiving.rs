@@ -35,6 +35,7 @@ impl Backup {
     ) -> Option<BackupCheck> {
         let status = self.status.as_mut()?;
         environment.status_due = true;
+
         let line = match archived {
             Archived::Checked { obstacle } => return Some(BackupCheck { obstacle }),
             Archived::State { index, revision, reached, bytes } => {
@@ -59,6 +60,7 @@ impl Backup {
                 status.failing.replace(why).is_none().then_some(line)
             }
         };
+
         if let Some(line) = line {
             environment.diary.note(DiaryKind::Snapshot, line);
         }

@@ -135,11 +135,13 @@ impl CatchUp {
         let is_reachable = |id: &NodeId| connections.is_connected(*id) || transfers.is_sending_to(*id);
         let needing: BTreeSet<NodeId> =
             self.followers.iter().copied().filter(|id| is_reachable(id) && lacks(id)).collect();
+
         let is_unsaved = backup.status().is_some_and(|backup| backup.reached < covered.last.index.0);
         let is_needed = !needing.is_empty() || (is_unsaved && *applied_bytes < BACKUP_LAG_BYTES);
         if is_needed && !is_too_much && !space.is_short() {
             return;
         }
+
         let covered = covered.clone();
         for id in needing.into_iter().filter(|_| is_too_much) {
             let name = environment.diary.name(id);

@@ -127,6 +127,7 @@ impl Space {
             }
             (Some(_), Some(_)) => {}
         }
+
         let waits = |shortage: &Option<DiskShortage>| shortage.as_ref().is_some_and(|short| short.waits);
         let line = match (waits(&before), waits(&self.own)) {
             (false, true) => Some("disk full and reserve used up: writes wait for space"),
@@ -136,6 +137,7 @@ impl Space {
         if let Some(line) = line {
             environment.diary.note(DiaryKind::Space, line.into());
         }
+
         environment.status_due = true;
         let room = self.own_space();
         let to_all = connections.connected().iter().map(|&peer| (peer, PeerMessage::Space { room }));
@@ -205,6 +207,7 @@ impl Space {
         if now.monotonic() < self.hand_over_at {
             return;
         }
+
         let status = consensus.raft().status();
         let Some(leading) = status.leading.filter(|leading| leading.transfer.is_none()) else { return };
         let peers =
@@ -213,9 +216,11 @@ impl Space {
         let Some(successor) = voters.max_by_key(|(id, peer)| (peer.matched, Reverse(**id))).map(|(&id, _)| id) else {
             return;
         };
+
         // A failed transfer delays requests for an election timeout, so attempts are spaced out.
         let pause = environment.options.timeouts().election_max.saturating_mul(4);
         self.hand_over_at = now.monotonic().saturating_add(pause);
+
         let line =
             format!("transfers leadership to {}, because its own disk is full", environment.diary.name(successor));
         environment.diary.note(DiaryKind::Space, line);

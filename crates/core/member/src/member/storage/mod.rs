@@ -113,6 +113,7 @@ impl Storage {
                 );
             }
         }
+
         for peer in self.snapshots.take_wanted(consensus, is_repairing) {
             self.catch_up.send_snapshot(environment, consensus, connections, peer);
         }

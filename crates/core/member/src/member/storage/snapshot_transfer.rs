@@ -41,6 +41,7 @@ impl Transfers {
         let direction = if sending { format!("to {name}") } else { format!("from {name}") };
         let new = |bytes, total| SnapshotTransferStatus { peer, sending, bytes, total, resumed: 0 };
         let known = self.under_way.get_mut(&(peer, sending));
+
         let line = match step {
             SnapshotTransferStep::Began { total } => {
                 self.under_way.insert((peer, sending), new(0, total));
@@ -73,6 +74,7 @@ impl Transfers {
                 format!("snapshot {direction} failed: {why}")
             }
         };
+
         environment.diary.note(DiaryKind::Snapshot, line);
     }
 }

@@ -254,6 +254,7 @@ impl SnapshotPlan {
         if let Some(newest) = self.newest.as_ref().filter(|newest| newest.last.index >= meta.last.index) {
             return std::mem::take(&mut self.forces_compaction).then(|| newest.clone());
         }
+
         self.under_way = true;
         if meta.last.index == machine.applied() {
             self.needed = self.needed_from.take().is_some();
@@ -261,6 +262,7 @@ impl SnapshotPlan {
             self.prepared_at = environment.clock.awake();
         }
         self.forces_compaction |= is_short;
+
         let alone = is_short || budget.keeps_one_snapshot;
         let state = smaller.unwrap_or_else(|| machine.state().clone());
         self.prepared = Some(SnapshotRequest { meta, state, alone });

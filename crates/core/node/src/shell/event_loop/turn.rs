@@ -158,9 +158,11 @@ impl Core {
         let began = Instant::now();
         let now = self.clock.at(began);
         let mut keeps_running = true;
+
         if let Some((newest, worst)) = self.sync_times.take() {
             self.member.step(now, Event::Synced { newest, worst });
         }
+
         for posted in taken.posted.drain(..) {
             if let Some((tag, completion)) = posted.completion {
                 waiting.insert(tag, Waiter::Request((completion, posted.class), posted.weight));
@@ -173,6 +175,7 @@ impl Core {
             keeps_running &= !matches!(posted.event, Event::Stop | Event::LogFailed { .. });
             self.member.step(now, posted.event);
         }
+
         if !taken.reads.is_empty() {
             let tag = self.shared.tag();
             waiting.insert(tag, Waiter::Reads(std::mem::take(&mut taken.reads)));
@@ -182,13 +185,16 @@ impl Core {
             let leases = std::mem::take(&mut taken.touched).into_iter().collect();
             self.member.step(now, Event::Touched { leases });
         }
+
         if now.nanoseconds >= self.member.deadline() {
             self.member.step(now, Event::Tick);
         }
+
         let mut effects = self.member.drain(now);
         self.shared.activity.note_entries(began, std::mem::take(&mut effects.entry_traces));
         self.publish_confirmation(now, began);
         keeps_running &= self.carry_out(effects);
+
         let ended = Instant::now();
         self.member.turn_ended(self.clock.nanoseconds(ended));
         self.shared.timings.turns.note(ended.duration_since(began));
@@ -248,6 +254,7 @@ impl Core {
             log_line(&entry);
             self.diary.write(entry);
         }
+
         if let Some(reason) = effects.fatal {
             self.diary.flush();
             // The other effects are dropped, because the member's output can no longer be trusted.
@@ -255,17 +262,20 @@ impl Core {
             self.fatal.send_replace(Some(Fatal::Failed(reason)));
             return false;
         }
+
         self.transport.send(&effects.send);
         // The peers change after the messages are sent, so that a removed member learns of its removal.
         if let Some(peers) = effects.peers {
             self.transport.follow(&self.runtime, &peers);
         }
+
         self.writes.extend(effects.write);
         effects.committed.into_iter().for_each(|committed| self.log_index.note_commit(committed));
         effects.log_files_bytes.into_iter().for_each(|bytes| self.log_index.limit_files(bytes));
         if !self.fetch(&effects.fetch) || !effects.jobs.into_iter().all(|job| self.run_job(job)) {
             return false;
         }
+
         if let Some(starts) = effects.save_term_starts {
             self.runtime.spawn(self.store.clone().save_term_starts(starts));
         }
@@ -278,6 +288,7 @@ impl Core {
         for peer in effects.send_snapshot {
             self.runtime.spawn(self.snapshot_sender.clone().send(peer));
         }
+
         let mut published = None;
         // The old views of readers and of the watch hub. Either may hold the last reference to discarded rows.
         let mut before = None;
@@ -292,12 +303,14 @@ impl Core {
             before = Some(self.shared.cutoffs.publish(&self.shared.view, view.clone()));
             published = Some(view);
         }
+
         if let Some(archive) = &self.archive {
             archive.push(effects.applied);
         }
         if !effects.answers.is_empty() {
             self.answer(effects.answers, effects.request_traces);
         }
+
         // Watchers come after replies: an event of a later revision must not overtake the reply of an earlier one.
         if let Some(view) = published {
             let needs_task = !self.shared.hub.dispatch_if_quick(&view);
@@ -306,15 +319,18 @@ impl Core {
             }
             replaced = Some(replace_view(&self.published, view, needs_task));
         }
+
         if let Some(last) = effects.load_snapshot {
             self.store.clone().load(last, effects.discarded.iter().map(State::lineage).collect());
         }
         if !effects.discarded.is_empty() {
             drop_in_background(&self.runtime, (before, replaced, effects.discarded));
         }
+
         if let Some(status) = effects.status {
             self.shared.publish_status(status);
         }
+
         if let Some(reason) = effects.retired {
             self.diary.flush();
             error!("shutting down: {reason}");

@@ -140,6 +140,7 @@ impl AppliedEntries {
                 waiting.bytes -= applied.1.weight();
                 return Ok(applied);
             }
+
             let range = waiting.ranges.front().copied();
             let left = timeout.saturating_sub(began.elapsed());
             if let Some((range, log)) =

@@ -153,6 +153,7 @@ impl Queue {
             if self.parts.is_empty() {
                 return Ok(true);
             }
+
             let mut slices = [io::IoSlice::new(&[]); SLICES];
             let count = slices.iter_mut().zip(&self.parts).map(|(slice, part)| *slice = io::IoSlice::new(part)).count();
             let written = match &mut self.encryptor {

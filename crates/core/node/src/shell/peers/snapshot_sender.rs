@@ -127,6 +127,7 @@ impl SnapshotSender {
             let source = file.clone();
             spawn_blocking(move || source.read(at, PIECE_BYTES)).await.map_err(io::Error::other)?
         };
+
         let mut piece = read(*at).await?;
         while !piece.is_empty() {
             let piece_end = *at + piece.len() as u64;
@@ -134,6 +135,7 @@ impl SnapshotSender {
             sent?;
             *at = piece_end;
             crash_site("transfer.send.after-piece");
+
             self.store.report_progress(to, true, *at, &mut reported_at);
             let ahead = pace.worked(piece.len(), began.elapsed());
             // Even a sleep of no length lasts until the runtime's next tick.

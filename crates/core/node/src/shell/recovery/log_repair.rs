@@ -108,11 +108,13 @@ impl LogRepair<'_> {
             return Err(self.refused(damage, JOIN_AS_NEW));
         }
         check_history(&self.options.data, damage.snapshot, mark.committed)?;
+
         let covered = damage.snapshot.map_or_else(LogId::default, |meta| meta.last);
         let intact = self.index(storage, |_| true)?;
         if intact.spans.reach(covered, mark.last) < mark.last && self.is_alone(intact, damage.snapshot) {
             return Err(self.refused(damage, ALONE));
         }
+
         let write = Write {
             ticket: Ticket::NONE,
             ballot: Some(mark.ballot),
@@ -123,6 +125,7 @@ impl LogRepair<'_> {
         };
         let mut records = vec![encode_one(write)];
         records.extend((covered < mark.last).then(|| encode_missing(mark.last)));
+
         let parts: Vec<[&[u8]; 1]> = records.iter().map(|record| [record.as_slice()]).collect();
         let appends: Vec<Append<'_>> = parts.iter().map(|parts| Append { group: GROUP, parts }).collect();
         let note = DurableMark { last: mark.last.max(covered), ..mark }.encode();

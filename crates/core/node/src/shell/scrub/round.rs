@@ -119,6 +119,7 @@ impl<S: Storage> ScrubRound<S> {
                 }
                 continue;
             };
+
             let read = match reading {
                 Reading::Segment(scrub) => match scrub.step(&mut self.log) {
                     Ok(Step::Read(bytes)) => return self.count_read(bytes),
@@ -134,6 +135,7 @@ impl<S: Storage> ScrubRound<S> {
                     Err(problem) => Read::Refused(problem),
                 },
             };
+
             let (target, _) = self.reading.take().expect("a file is being read");
             if let Some(found) = self.found(target, read) {
                 return found;
@@ -190,6 +192,7 @@ impl<S: Storage> ScrubRound<S> {
             }
             _ => {}
         }
+
         self.files += 1;
         None
     }

@@ -75,6 +75,7 @@ impl Blocks {
         if [a, b, c, d] != MAGIC {
             return Err(damaged("not a snapshot file"));
         }
+
         let length = u32::from_le_bytes(length) as usize;
         if length > HEAD_BYTES_MAX {
             return Err(damaged(&format!("header too large: {length} bytes, the limit is {HEAD_BYTES_MAX}")));
@@ -85,11 +86,13 @@ impl Blocks {
         if checksum != crc32c::crc32c_append(crc32c::crc32c(&fixed), &rest).to_le_bytes() {
             return Err(damaged("checksum mismatch of the header"));
         }
+
         // The checksum comes first, so that a damaged byte does not count as another format. All formats frame the head
         // alike.
         if format != FORMAT {
             return Err(unknown(&format!("unsupported format {format} (supported: {FORMAT})")));
         }
+
         let mut reader = Reader::new(rest.into());
         let meta = reader.snapshot_meta().and_then(|meta| reader.end(meta));
         let meta = meta.ok_or_else(|| unknown("its head is whole, and says what this version does not know"))?;

@@ -44,9 +44,11 @@ pub(super) async fn add(context: Context) -> Answer {
     if !context.client.is_confidential {
         return Err(Refusal::new(StatusCode::FORBIDDEN, language.of(login::NOT_ENCRYPTED)));
     }
+
     let name = context.query.text("name").map(str::trim).filter(|name| is_plain(name));
     let name = name.ok_or_else(|| Refusal::invalid(words::invalid_name(language, NAME_MAX)))?;
     let role = if context.query.text("role") == Some(Role::Operator.name()) { Role::Operator } else { Role::Reader };
+
     let answers = ask(&context).await?;
     let mut files = Table::new("files").column(language.of(words::MEMBER)).column(language.of(words::FILE));
     for report in reports(&answers) {
@@ -55,6 +57,7 @@ pub(super) async fn add(context: Context) -> Answer {
         let file = report.files.iter().find(|file| file.role == role.name());
         files.row([html::text(&report.member), file.map_or_else(missing, |file| html::name(&file.path))]);
     }
+
     let exists = reports(&answers).iter().flat_map(|report| &report.files).any(|file| file.users.contains_key(name));
     let body = html! {
         (html::heading(language.of(words::ADD), html! {}))

@@ -86,9 +86,11 @@ fn table(language: Language, reports: &[&AccountsReport], open: &[OpenSession]) 
     if accounts.is_empty() {
         return html::empty(language.of(words::NONE));
     }
+
     let titles = [words::NAME, words::ROLE, words::MEMBERS].map(|title| language.of(title));
     let table = titles.into_iter().fold(Table::new("accounts"), Table::column);
     let mut table = table.number_column(language.of(words::SESSIONS)).column("");
+
     for ((name, role), members) in accounts {
         let logged_in = open.iter().filter_map(|open| open.session.staff.as_ref()?.account.as_ref());
         let sessions = logged_in.filter(|account| account.name == name && account.role.name() == role).count();
@@ -100,6 +102,7 @@ fn table(language: Language, reports: &[&AccountsReport], open: &[OpenSession]) 
             html! { a.revoke href=(Link::to("account-revoke").with("name", name)) { (language.of(words::REVOKE)) } },
         ]);
     }
+
     html! { (table) p.note { (language.of(words::PASSWORDS_NOTE)) } }
 }
 

@@ -15,6 +15,7 @@ pub(super) fn section(context: &Context, open: &[OpenSession]) -> Markup {
     let titles = [words::USERS, words::ROLE, words::ADDRESS, words::LAST_USE, words::TIME_LEFT];
     let mut table =
         titles.into_iter().fold(Table::new("sessions"), |table, title| table.column(language.of(title))).column("");
+
     let own = context.session.as_ref().map(|session| session.id());
     for OpenSession { session, address, idle, left } in open {
         let id = session.id();
@@ -34,6 +35,7 @@ pub(super) fn section(context: &Context, open: &[OpenSession]) -> Markup {
             },
         ]);
     }
+
     let list = if table.is_empty() {
         html::empty(language.of(words::NO_SESSIONS))
     } else {

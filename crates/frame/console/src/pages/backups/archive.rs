@@ -36,6 +36,7 @@ pub(super) fn markup(
         0 => (words::KEPT, html! { (language.of(words::FOR_EVER)) }),
         keep => (words::KEPT, span(keep)),
     });
+
     let body = html! {
         div.columns {
             div { (progress(language, member, snapshot)) }
@@ -106,11 +107,13 @@ fn lane(language: Language, member: &str, spans: &[Span], now: u64) -> Markup {
     let times = spans.iter().flat_map(|span| [span.start, span.end]).map(|moment| moment.unix_milliseconds);
     let times = times.filter(|time| *time > 0);
     let (Some(start), Some(end)) = (times.clone().min(), times.max()) else { return Markup::default() };
+
     let position = |moment: Moment| {
         let part = u128::from(moment.unix_milliseconds.saturating_sub(start)) * u128::from(WIDTH - NARROWEST);
         u64::try_from(part / u128::from((end - start).max(1))).unwrap_or(0)
     };
     let edges = |from: Moment, to: Moment| (position(from), position(to).max(position(from)) + NARROWEST);
+
     let gaps: Vec<_> = (0..spans.len()).filter_map(|place| gap_before(spans, place)).collect();
     let first = moment(start, now);
     let last = moment(end, now);
@@ -140,6 +143,7 @@ fn table(language: Language, number: usize, member: &str, spans: &[Span]) -> Tab
         table = table.column(language.of(title));
     }
     table = table.number_column(language.of(words::COPIES)).column(language.of(words::CLUSTER));
+
     let when = |moment: Moment| match moment.unix_milliseconds {
         0 => html! { "–" },
         known => time(known),

@@ -91,20 +91,24 @@ pub(super) fn answer(language: Language, query: &Query, archives: &[(&str, &Arch
     let Some(member) = query.bytes("member").map(String::from_utf8_lossy) else { return Markup::default() };
     let refusal =
         |sentence: &str, more: Markup| notice(Tone::Warning, html! { p id="error" { (text(sentence)) } (more) });
+
     let at = String::from_utf8_lossy(query.bytes("at").unwrap_or_default());
     let Some(wanted) = Wanted::read(at.trim()) else {
         return refusal(&words::invalid_moment(language, &at), Markup::default());
     };
+
     let archive = archives.iter().find(|(name, _)| *name == member).map(|(_, archive)| *archive);
     let all = archive.and_then(|archive| archive.content.as_ref()).into_iter().flat_map(|content| &content.spans);
     let spans: Vec<&Span> = all.filter(|span| query.text("cluster").is_none_or(|id| id == span.ensemble_id)).collect();
     let Some(archive) = archive.filter(|_| !spans.is_empty()) else {
         return refusal(&words::no_backup(language, &member), Markup::default());
     };
+
     let held = spans.iter().filter_map(|span| Some((span, wanted.argument(span)?)));
     let Some((span, at)) = held.max_by_key(|(span, _)| span.end.unix_milliseconds) else {
         return refusal(language.of(words::NOT_HELD), nearest(language, &member, &spans, wanted));
     };
+
     let folder = shell_word(&archive.folder);
     let cluster = shell_word(&span.ensemble_id);
     let line = format!("conclave restore --from {folder} --ensemble {cluster} --at {at} --config MEMBER.toml");

@@ -53,21 +53,25 @@ impl Diff {
         if old == new {
             return diff;
         }
+
         let (start, end) = equal_ends(old, new);
         let first = 1 + old[..start].iter().filter(|byte| **byte == b'\n').count();
         let old = lines(&old[start..old.len() - end]);
         let new = lines(&new[start..new.len() - end]);
+
         let mut groups = group_diff_ops(operations(&old, &new), CONTEXT_LINES);
         diff.is_cut = old.len().max(new.len()) == COMPARED_LINES_MAX;
         // The cut itself can look like a change.
         if diff.is_cut && groups.len() > 1 {
             groups.pop();
         }
+
         for group in groups {
             if diff.is_full() {
                 diff.is_cut = true;
                 break;
             }
+
             let mut hunk = Vec::new();
             for operation in group {
                 let (tag, removed, added) = operation.as_tag_tuple();
@@ -92,11 +96,13 @@ impl Diff {
         });
         let added = new.iter().enumerate().filter(|_| !is_equal);
         let added = added.map(|(at, line)| (None, Some(first.1 + at), *line, old.get(at).filter(|_| is_paired)));
+
         for (old, new, line, partner) in removed.chain(added) {
             if self.is_full() {
                 self.is_cut = true;
                 return;
             }
+
             let text = without_line_end(line);
             let parts = if is_equal {
                 [head(text, CHANGED_BYTES_MAX), Vec::new(), Vec::new()]
@@ -110,6 +116,7 @@ impl Diff {
                 self.is_cut |= text.len() > CHANGED_BYTES_MAX;
                 [head(text, CHANGED_BYTES_MAX), Vec::new(), Vec::new()]
             };
+
             self.lines += 1;
             self.bytes += parts.iter().map(Vec::len).sum::<usize>();
             hunk.push(Line { old, new, parts, lacks_line_end: text.len() == line.len() });

@@ -94,6 +94,7 @@ pub(super) async fn save(context: Context) -> Answer {
     let caller = place.changing_caller()?;
     let value = place.context().form.required("value")?;
     check_size(&place, value).and_then(|()| editor.check_name()).map_err(|error| place.refusal(&error))?;
+
     if place.context().form.bytes(ANYWAY_FIELD).is_none_or(<[u8]>::is_empty) {
         let draft = Draft::of(value);
         match syntax::warning(&place, editor.syntax(&Entry::default()), value).await {
@@ -104,11 +105,13 @@ pub(super) async fn save(context: Context) -> Answer {
             Err(error) => return editor.refused(&error, &draft),
         }
     }
+
     let action = if editor.expected.is_some() { "edit" } else { "create" };
     let change = Change::Put { name: editor.name.clone(), value: value.to_vec(), expected: editor.expected.clone() };
     let Err(error) = place.change(caller.clone(), action, &editor.name, change).await else {
         return Ok(Done::Saved.redirect(place.item_link("item", &editor.name)));
     };
+
     let draft = Draft::of(value);
     if error.kind == BrowseErrorKind::Conflict || (error.kind == BrowseErrorKind::NotFound && editor.expected.is_some())
     {
@@ -229,6 +232,7 @@ impl<'a> Editor<'a> {
                 @if let Some(hint) = place.collection.create_hint { p.note { (place.say(hint)) } }
             }
         };
+
         let syntaxes = html! {
             select id="syntax" name="syntax" {
                 @if self.folder.is_some() { option value="" { (place.say(editor_words::BY_NAME)) } }
@@ -244,6 +248,7 @@ impl<'a> Editor<'a> {
                 }
             }
         };
+
         let controls = html! {
             (editor::draft_notices(place, self.cancel_link()))
             (editor::area(place, place.say(words::VALUE), "editor", "value", &draft.text, None))
@@ -267,6 +272,7 @@ impl<'a> Editor<'a> {
             BrowseError::new(BrowseErrorKind::Invalid, words::invalid_escape(place.language(), escape.line))
         })?;
         check_size(place, &value).and_then(|()| self.check_name())?;
+
         let current = match place.find(caller, &self.name).await {
             // A user may have the right to create an item without the right to read it.
             Err(error) if error.kind == BrowseErrorKind::NotAllowed && self.expected.is_none() => None,
@@ -283,6 +289,7 @@ impl<'a> Editor<'a> {
         let differences = value::differences(place, entry.value.as_deref().unwrap_or_default(), &value).await?;
         let syntax = self.syntax(&entry);
         let warning = syntax::warning(place, syntax, &value).await?;
+
         let controls = html! {
             (html::hidden("value", &value))
             (html::hidden("syntax", syntax_name(syntax)))
@@ -294,6 +301,7 @@ impl<'a> Editor<'a> {
                 a.button id="cancel-preview" href=(self.cancel_link()) { (place.say(words::CANCEL)) }
             }
         };
+
         let content = html! {
             (place.notices(&entry.notices))
             (self.post("save", |name| html::hidden("name", name), &controls))
@@ -315,6 +323,7 @@ impl<'a> Editor<'a> {
             (Some(_), None) => words::EXISTS_ALREADY,
             (Some(_), Some(_)) => words::CHANGED_MEANWHILE,
         };
+
         let notices = current.as_ref().map(|entry| place.notices(&entry.notices)).unwrap_or_default();
         let (expected, theirs) = current.map(|entry| (entry.version, entry.value.unwrap_or_default())).unzip();
         let differences = value::differences(place, theirs.as_deref().unwrap_or_default(), value).await?;
@@ -322,6 +331,7 @@ impl<'a> Editor<'a> {
             Some(theirs) => value::text(place.language(), &theirs),
             None => html::empty(place.say(words::MISSING)),
         };
+
         // A new item keeps its field for the name, and never replaces the item that has this name.
         let expected = expected.filter(|_| self.folder.is_none());
         let editor = Editor { expected, ..self.clone() };

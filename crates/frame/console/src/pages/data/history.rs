@@ -100,6 +100,7 @@ pub(super) async fn version(context: Context) -> Answer {
     let name = place.name()?;
     let caller = place.value_caller()?;
     let language = place.language();
+
     let (version, older) = find(&place, &caller, 2).await?;
     let previous = older.versions.first();
     let differences = if previous.is_none() && (older.next.is_some() || older.compacted.is_some()) {
@@ -119,6 +120,7 @@ pub(super) async fn version(context: Context) -> Answer {
             (place.button("restore", &version_link(&place, "restore", name, &version), words::RESTORE))
         }
     };
+
     let link = |page| version_link(&place, page, name, &version);
     let body = html! {
         (html::heading(place.title(name), tools))

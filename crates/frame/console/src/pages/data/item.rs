@@ -33,6 +33,7 @@ pub(super) async fn show(context: Context) -> Answer {
     let caller = place.caller()?;
     let entry = place.find(&caller, name).await.map_err(|error| place.refusal(&error))?;
     let entry = entry.as_ref();
+
     let clients = match entry.and_then(|entry| Some((entry.clients?, &entry.version))) {
         Some((title, version)) => clients::section(&place, name, title, version).await?,
         None => html! {},
@@ -48,6 +49,7 @@ pub(super) async fn show(context: Context) -> Answer {
             (clients)
         }
     };
+
     let content = match entry {
         Some(entry) => shown_value(&place, name, entry),
         None => missing(&place, &explain::timeline_of_missing(&place, &caller, name).await),
@@ -56,6 +58,7 @@ pub(super) async fn show(context: Context) -> Answer {
         Some(grid) => (grid::show(&place, grid), grid::settings(&place, content)),
         None => (html! {}, content),
     };
+
     // A version may be a hash of the value, so a caller without the right to values does not get it.
     let version = entry.map(|entry| if place.may_read_values() { entry.version.as_str() } else { "" });
     let display_name = entry.and_then(|entry| entry.display_name.as_ref()).filter(|shown| shown.as_bytes() != name);

@@ -150,6 +150,7 @@ impl<'a> List<'a> {
             newest_by: self.newest_by,
             grouping: None,
         };
+
         let turn =
             if query.is_selective() { Some(place.turn().await.map_err(|error| place.refusal(&error))?) } else { None };
         let listing = place.call(move |browser, collection| {

@@ -18,6 +18,7 @@ pub(super) fn indented_json(value: &[u8]) -> Option<Vec<u8>> {
         return None;
     }
     serde_json::from_slice::<IgnoredAny>(value).ok()?;
+
     let mut out = Vec::with_capacity(value.len());
     let mut depth = 0_usize;
     let mut last = 0;
@@ -32,17 +33,20 @@ pub(super) fn indented_json(value: &[u8]) -> Option<Vec<u8>> {
             let has_opened = matches!(last, b'{' | b'[');
             let closes = matches!(byte, b'}' | b']');
             depth = depth.saturating_sub(usize::from(closes));
+
             if last == b',' || has_opened != closes {
                 out.push(b'\n');
                 out.resize(out.len() + 2 * depth, b' ');
             } else if last == b':' {
                 out.push(b' ');
             }
+
             out.push(byte);
             depth += usize::from(matches!(byte, b'{' | b'['));
             last = byte;
             is_in_string = byte == b'"';
         }
+
         if out.len() > JSON_GROWTH_MAX * value.len() + JSON_EXTRA_BYTES {
             return None;
         }

@@ -199,11 +199,13 @@ impl Place {
             let link = self.protocol.link("data").with("collection", other.name).with_some("folder", top);
             (link, self.say(other.title).to_owned(), other.name == self.collection.name)
         });
+
         let subject = match self.split_top(name) {
             Some((top, rest)) => html::visible([top.as_bytes(), b" ", rest].concat().trim_ascii_end()),
             None if name.is_empty() => self.say(self.collection.title).to_owned(),
             None => html::visible(name),
         };
+
         let done = self.context().query.text("done");
         let done = Done::ALL.map(Done::texts).into_iter().find(|(name, _)| Some(*name) == done);
         let body = html! {
@@ -213,6 +215,7 @@ impl Place {
             @if !name.is_empty() { (self.path(self.parent(name))) }
             (body)
         };
+
         let title = format!("{subject} · {}", self.protocol.component.title);
         self.protocol.page(lists, title, &body)
     }

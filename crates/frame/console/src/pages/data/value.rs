@@ -43,6 +43,7 @@ pub(super) fn show(place: &Place, value: &[u8], value_type: Option<&str>, here: 
     if value.is_empty() {
         return html! { div id="value" { (html::empty(place.say(words::EMPTY_VALUE))) } };
     }
+
     let json = if value.len() <= SHOWN_BYTES_MAX { indented_json(value) } else { None };
     let offered = Notation::ALL.into_iter().filter(|notation| *notation != Notation::Json || json.is_some());
     let asked = offered.clone().find(|notation| place.context().query.text("as") == Some(notation.texts().0));
@@ -52,6 +53,7 @@ pub(super) fn show(place: &Place, value: &[u8], value_type: Option<&str>, here: 
         Some(_) => Notation::Text,
         None => Notation::Hex,
     });
+
     let tabs = offered.map(|other| {
         let (name, title) = other.texts();
         (here.clone().with("as", name), place.say(title).to_owned(), other == notation)

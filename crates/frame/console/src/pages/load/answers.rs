@@ -106,6 +106,7 @@ impl<T: Report> Answers<T> {
     ) -> Result<Vec<MemberAnswer<T>>, Refusal> {
         let admin = context.admin();
         admin.handle().ok_or(Refusal::Starting)?;
+
         let busy = || Refusal::new(StatusCode::SERVICE_UNAVAILABLE, context.language.of(words::TOO_MANY_QUERIES));
         let own = async move { own.await.context("the member is stopping") };
         let mut slots = vec![(admin.member().to_owned(), self.ask(admin.member(), path, own).ok_or_else(busy)?)];
@@ -114,6 +115,7 @@ impl<T: Report> Answers<T> {
             let slot = self.ask(&name, path, ask_other(Arc::clone(admin), source, path.to_owned()));
             slots.push((name, slot.ok_or_else(busy)?));
         }
+
         let began = Instant::now();
         let mut answers = Vec::new();
         for (member, slot) in slots {
@@ -138,9 +140,11 @@ impl<T: Report> Answers<T> {
             let oldest = idle.min_by_key(|(_, slot)| slot.borrow().asked)?.0.clone();
             slots.remove(&oldest);
         }
+
         let empty =
             || Arc::new(watch::Sender::new(Slot { report: None, failure: None, asked: None, is_asking: false }));
         let slot = Arc::clone(slots.entry(key).or_insert_with(empty));
+
         let is_due = slot.send_if_modified(|slot| {
             let is_due = !slot.is_asking && slot.asked.is_none_or(|asked| asked.elapsed() >= ASK_INTERVAL);
             if is_due {

@@ -67,9 +67,11 @@ pub(super) fn render(
     let current = answers.iter().filter(|answer| answer.failure.is_none());
     let reports: Vec<&TalkersReport> = current.filter_map(|answer| Some(&*answer.report.as_ref()?.0)).collect();
     let lists = Lists { language, query, protocols: sums::protocols(&reports), reports: &reports };
+
     let groupings = [(Grouping::Address, words::BY_ADDRESS), (Grouping::User, words::BY_USER)].map(|(by, title)| {
         (link(&ClientsQuery { by, talker: None, ..query.clone() }), language.of(title).to_owned(), by == query.by)
     });
+
     html! {
         (html::heading(language.of(shell::CLIENTS), html! { span.note { (language.of(words::ABOUT)) } }))
         (html::live("silent-members", failures(language, answers)))
@@ -164,6 +166,7 @@ impl Lists<'_> {
             .number_column(self.word(words::CONNECTIONS))
             .number_column(self.word(words::CLOSED));
         let mut table = self.with_measures(table);
+
         for ((talker, protocol), load) in sums::talkers(self.reports, self.query.order).into_iter().take(TALKERS_MAX) {
             let only_protocol = Some(protocol.to_owned());
             let only_talker = Some(talker.to_owned());
@@ -176,6 +179,7 @@ impl Lists<'_> {
             ];
             table.row(first.into_iter().chain(cells(&load)));
         }
+
         if table.is_empty() {
             html::empty(self.word(words::NO_TALKERS))
         } else {
@@ -189,6 +193,7 @@ impl Lists<'_> {
         let table = self.with_measures(table.number_column(self.word(words::CONNECTED)));
         let table = table.number_column(self.word(words::SLOWEST));
         let mut table = if may_end { table.column(self.word(crate::words::ending::ACTION)) } else { table };
+
         let mut lines = sums::connections(self.reports, self.query.order);
         lines.truncate(CONNECTIONS_MAX);
         for (member, line, load) in &lines {
@@ -206,6 +211,7 @@ impl Lists<'_> {
             let end = may_end.then(|| super::ending::cell(self.language, member, &line.id));
             table.row(first.into_iter().chain(cells(load)).chain([slowest]).chain(end));
         }
+
         let all = self.reports.iter().map(|report| report.matching_connections).fold(0, u64::saturating_add);
         html! {
             @if table.is_empty() { (html::empty(self.word(words::NO_CONNECTIONS))) } @else { (table) }

@@ -74,6 +74,7 @@ pub(super) async fn preview(context: Context) -> Answer {
     let admin = context.admin();
     let language = context.language;
     let target = Target::of(&context)?;
+
     let report = match &target.other {
         None => admin.connection(&target.id).await.ok_or_else(|| gone(language)),
         Some(address) => {
@@ -82,6 +83,7 @@ pub(super) async fn preview(context: Context) -> Answer {
         }
     };
     let report: ConnectionReport = report.map_err(refusal)?;
+
     let browser = admin.browser(&report.protocol).ok().flatten();
     let action = Link::to("connection-ended").with("member", &target.member).with("id", &target.id);
     let controls = html! {
@@ -133,6 +135,7 @@ pub(super) async fn end(context: Context) -> Answer {
                 .map_err(|error| failure(language, &target.member, &error))
         }
     };
+
     let report: Option<&ConnectionReport> = ended.as_ref().ok();
     let subject = format!("{} at {}", report.map_or(&target.id, |report| &report.address), target.member);
     let outcome = ended.as_ref().map(drop).map_err(|(_, sentence)| sentence as &dyn Display);

@@ -42,9 +42,11 @@ pub(super) fn render(
     rows.sort_by_key(|(_, line)| {
         Reverse(if is_newest_first { line.unix_milliseconds } else { line.took_microseconds })
     });
+
     let ordered = |is_newest: bool| Link::to("slow").with_some("order", is_newest.then_some("newest"));
     let orders = [(false, words::SLOWEST_FIRST), (true, words::NEWEST_FIRST)]
         .map(|(is_newest, title)| (ordered(is_newest), language.of(title).to_owned(), is_newest == is_newest_first));
+
     let first = query.number::<usize>("from").filter(|first| *first < rows.len()).unwrap_or(0);
     let end = rows.len().min(first + ROWS_MAX);
     let from = |first: usize| ordered(is_newest_first).with("from", first.to_string());
@@ -61,6 +63,7 @@ pub(super) fn render(
             }
         }
     };
+
     let newest = rows.iter().map(|(_, line)| line.unix_milliseconds).max().unwrap_or(0);
     let version = format!("{}-{}-{newest}", reports.len(), rows.len());
     html! {
@@ -80,6 +83,7 @@ fn table(language: Language, reports: &[&SlowReport], rows: &[Row<'_>]) -> Table
         .column(language.of(words::CLIENT))
         .column(language.of(clients::MEMBER))
         .column(language.of(words::STAGES));
+
     for &(report, line) in rows {
         table.row([
             html! { (html::clock(line.unix_milliseconds)) },
@@ -103,10 +107,12 @@ fn explanation(language: Language, reports: &[&SlowReport], (report, line): Row<
     if line.outcome == Outcome::Cancelled {
         return html! { div { (badge(Tone::Warning, language.of(words::CANCELLED))) " " (language.of(words::CANCELLED_CAUSE)) } };
     }
+
     let found = reports.iter().find_map(|leader| Some((leader.member.as_str(), leader.entry_of(report.id, line)?)));
     let leader = found.map_or("", |(leader, _)| leader);
     let stages = line.stages(found.map(|(_, entry)| entry));
     let longest = stages.iter().copied().max_by_key(|(_, time)| *time).unwrap_or((Stage::Waiting, 0));
+
     let parts = stages.iter().map(|&(stage, time)| {
         let (title, class) = look(stage);
         (

@@ -27,6 +27,7 @@ pub(super) fn form(context: &Context, refusal: Option<&str>) -> Page {
         };
         html! { (field(label, control)) (typed(name, false)) }
     };
+
     let own = context.admin().report().and_then(|own| own.members.into_iter().find(|member| member.name == own.name));
     let port = |label: &str, port: &str, is_required: bool| {
         let address = own.as_ref().and_then(|own| if port == PEER { Some(&own.peer) } else { own.client.get(port) });
@@ -35,6 +36,7 @@ pub(super) fn form(context: &Context, refusal: Option<&str>) -> Page {
             .map_or_else(|| "port".to_owned(), |number| number.to_string());
         input(label, &port_field(port), is_required, Some(format!("host:{number}")))
     };
+
     let priority = context.query.number::<u8>("priority").unwrap_or(0);
     let priority = html! { input id="priority" name="priority" type="number" min="0" max="255" value=(priority); };
     let body = html! {

@@ -45,6 +45,7 @@ async fn preview(context: &Context, request: &Request, problem: Option<&str>) ->
     let member = admin.handle().ok_or(Refusal::Starting)?;
     let snapshot = context.console.cluster.look().await;
     let status = status(&snapshot)?;
+
     let outcome = admin.preview(member, &request.order, status);
     let failed = match &outcome {
         Ok(preview) => preview.refusal.clone().map(Failed::Refused),
@@ -54,6 +55,7 @@ async fn preview(context: &Context, request: &Request, problem: Option<&str>) ->
     if request.kind == Kind::Add && outcome.is_err() {
         return Ok(add::form(context, refused.as_deref()));
     }
+
     let title = request.kind.title(language, &request.member);
     let body = html! {
         (heading(text(&title), html! {}))
@@ -110,6 +112,7 @@ pub(super) fn effects(language: Language, request: &Request, preview: &Preview, 
     let mut warnings = Vec::new();
     let mut notes = Vec::new();
     let say = |sentence| language.of(sentence).to_owned();
+
     match &request.order {
         Order::Add { learner: false, .. } => notes.push(words::joins(language, member)),
         Order::Add { learner: true, .. } => notes.push(words::stays_learner(language, member)),
@@ -125,6 +128,7 @@ pub(super) fn effects(language: Language, request: &Request, preview: &Preview, 
         }
         Order::Promote { .. } | Order::Update { .. } => {}
     }
+
     notes.extend(preview.changes_leader.then(|| say(words::NEW_LEADER)));
     warnings.extend(after.voters.iter().filter_map(|(voter, progress)| match progress {
         Progress::CaughtUp => None,
@@ -132,12 +136,14 @@ pub(super) fn effects(language: Language, request: &Request, preview: &Preview, 
         Progress::Behind(entries) => Some(words::must_catch_up(language, voter, count(*entries))),
         Progress::Disconnected => Some(words::must_connect(language, voter)),
     }));
+
     let voters = after.voters.len();
     if voters != preview.before.voters.len() {
         warnings.extend((after.margin() == Some(0)).then(|| say(words::NO_MARGIN)));
         notes.extend(voters.is_multiple_of(2).then(|| words::even(language, voters, voters.saturating_sub(1))));
     }
     warnings.extend(preview.is_lag_unknown.then(|| say(words::LAG_UNKNOWN)));
+
     html! {
         div id="effects" {
             @for warning in &warnings { (notice(Tone::Warning, text(warning))) }
@@ -171,10 +177,12 @@ pub(super) async fn carry_out(context: Context) -> Answer {
     let request = request(&context).map_err(Refusal::invalid)?;
     let Request { kind, member, order } = &request;
     let seen = String::from_utf8_lossy(context.query.required(STAMP)?);
+
     if context.form.text(CONFIRMATION).map(str::trim) != Some(member.trim()) {
         let page = preview(&context, &request, Some(&words::wrong_name(language, member))).await?;
         return context.show(page.status(StatusCode::BAD_REQUEST));
     }
+
     let outcome = admin.order_previewed(admin.handle().ok_or(Refusal::Starting)?, order.clone(), &seen).await;
     let logged = outcome.as_ref().map(drop).map_err(|failed| failed as &dyn Display);
     let failure = match &outcome {

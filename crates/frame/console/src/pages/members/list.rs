@@ -91,6 +91,7 @@ fn table(input: &Input<'_>) -> Markup {
     if has_actions {
         table = table.column(language.of(words::ACTIONS));
     }
+
     for member in &members.members {
         let leads = status.leader.as_ref() == Some(&member.name);
         let role = match member.standing.as_str() {
@@ -109,6 +110,7 @@ fn table(input: &Input<'_>) -> Markup {
         ];
         table.row(cells.into_iter().chain(has_actions.then(|| actions(language, member, leads))));
     }
+
     html! { @if !table.is_empty() { (table) p.note { (text(words::seen_by(language, &status.name))) } } }
 }
 

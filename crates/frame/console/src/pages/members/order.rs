@@ -80,8 +80,10 @@ impl Request {
         let required = |field: &str| {
             query.text(field).filter(|_| is_given(field)).ok_or_else(|| words::invalid_text(language, field))
         };
+
         // The name of a listed member may have blanks at its ends.
         let member = required("member").map(|name| if kind == Kind::Add { name.trim() } else { name })?.to_owned();
+
         let order = match kind {
             Kind::Promote => Order::Promote { member: member.clone() },
             Kind::Remove => Order::Remove { member: member.clone() },
@@ -93,6 +95,7 @@ impl Request {
                 for port in protocols.iter().copied().filter(|port| is_given(&port_field(port))).chain([ADMIN]) {
                     client.insert(port.to_owned(), address(port)?);
                 }
+
                 let priority = if is_given("priority") { query.number("priority") } else { Some(0) };
                 let priority = priority.ok_or(language.of(words::INVALID_PRIORITY))?;
                 Order::Add { name: member.clone(), peer, client, id: 0, priority, learner: is_given("learner") }

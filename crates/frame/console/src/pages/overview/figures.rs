@@ -66,6 +66,7 @@ fn backup(input: &Input<'_>, current: &Report) -> Markup {
     let Input { language, snapshot, .. } = *input;
     let label = language.of(words::BACKUP);
     let page = Link::to("backups");
+
     let all =
         snapshot.members.iter().filter_map(|member| Some((&member.name, member.report.as_ref()?.backup.as_ref()?)));
     let Some((member, backup)) = all.max_by_key(|(_, backup)| (backup.failing.is_none(), backup.reached)) else {
@@ -73,6 +74,7 @@ fn backup(input: &Input<'_>, current: &Report) -> Markup {
         let state = if is_known { language.of(words::NO_BACKUP) } else { NONE };
         return figure(label, state, html! { a href=(page) { (language.of(words::SET_UP)) } });
     };
+
     let state = match backup.reached {
         _ if backup.failing.is_some() => language.of(words::BACKUP_FAILS).to_owned(),
         0 => language.of(words::BACKUP_WAITS).to_owned(),

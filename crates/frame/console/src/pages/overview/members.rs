@@ -27,6 +27,7 @@ pub(super) fn markup(input: &Input<'_>) -> Markup {
         table = table.number_column(language.of(title));
     }
     table = table.column(language.of(words::VERSION)).column(language.of(words::UP_SINCE));
+
     for (place, member) in snapshot.members.iter().enumerate() {
         let cells = cells(input, place, member);
         if member.current(snapshot.now).is_some() {
@@ -35,6 +36,7 @@ pub(super) fn markup(input: &Input<'_>) -> Markup {
             table.quiet_row(cells);
         }
     }
+
     html! {
         (table)
         @for note in snapshot.members.iter().filter_map(|member| note(language, member)) { p.note { (text(note)) } }
@@ -52,6 +54,7 @@ fn cells(input: &Input<'_>, place: usize, member: &MemberState) -> [Markup; 11] 
         |microseconds: Option<u64>| microseconds.map(|span| text(duration(language, Duration::from_micros(span))));
     let started = host.filter(|_| member.silence.is_none()).map(|host| host.started_unix_milliseconds);
     let zone = host.and_then(|host| host.zones.get(name));
+
     let cells = [
         Some(html! {
             span class=(member_class(place)) { (text(name)) }

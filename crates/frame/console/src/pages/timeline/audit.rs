@@ -25,17 +25,20 @@ pub(super) fn gather(found: &mut Found, answers: &[MemberAnswer<AuditReport>], f
             Failure::Forbidden => missing(clients::forbidden(language, member)),
             Failure::Silent(reason) => missing(clients::silent(language, member, reason)),
         }));
+
         let Some((report, _)) = report else { continue };
         let Some(recent) = &report.recent else {
             found.gaps.push(words::audit_off(language, member));
             continue;
         };
+
         if report.started_unix_milliseconds > found.start {
             found.limits.push(words::audit_since(language, member, moment(report.started_unix_milliseconds)));
         }
         let evicted = recent.evicted_until.iter().filter(|(_, until)| **until >= found.start);
         let evicted = evicted.map(|(protocol, until)| words::audit_evicted(language, member, protocol, moment(*until)));
         found.limits.extend(evicted);
+
         let mut lines: Vec<_> = recent.lines.iter().map(|line| (line.unix_milliseconds, line)).collect();
         lines.sort_by_key(|(time, _)| *time);
         let keep = |line: &AdminLine| Event::Audit(member.clone(), line.clone());

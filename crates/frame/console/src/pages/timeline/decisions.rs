@@ -76,6 +76,7 @@ impl Access {
 pub(super) fn gather(found: &mut Found, admin: &Admin, member: &Handle, access: &Access, filter: &Filter) {
     let view = member.view();
     let logs = logs(admin);
+
     let mut tests = Vec::new();
     match access {
         Access::All => explain(found, admin, &view, &logs, filter),
@@ -90,6 +91,7 @@ pub(super) fn gather(found: &mut Found, admin: &Admin, member: &Handle, access: 
             }
         }
     }
+
     for (number, log) in logs.iter().enumerate() {
         let tests: Vec<_> = tests.iter().filter(|(protocol, _)| log.is_written_by(protocol)).collect();
         let is_wanted = filter.has(log.name) || log.writers.iter().any(|writer| filter.has(writer.name));
@@ -97,11 +99,13 @@ pub(super) fn gather(found: &mut Found, admin: &Admin, member: &Handle, access: 
         if !is_wanted || (!sees_all && tests.is_empty()) {
             continue;
         }
+
         let is_chosen = |decision: &Decision<'_>| {
             (filter.has_routine() || !decision.is_routine)
                 && (sees_all || tests.iter().any(|(_, test)| test(decision.subject)))
                 && filter.search.matches(&[decision.subject, decision.action, decision.cause, decision.evidence])
         };
+
         // The number of records and the oldest time, of the notable and of the routine ones.
         let mut queues = [(0, 0); 2];
         let all = log.decisions.all(&view).map(|(time, _, decision)| {
@@ -113,6 +117,7 @@ pub(super) fn gather(found: &mut Found, admin: &Admin, member: &Handle, access: 
             source: (log.name, log.title),
             texts: [decision.subject, decision.action, decision.cause, decision.evidence].map(str::to_owned),
         });
+
         let shown = &queues[..=usize::from(filter.has_routine())];
         let full = shown.iter().filter(|(count, _)| *count >= member.limits().decision_records);
         found.evicted.extend(full.map(|(_, oldest)| *oldest).max().map(|oldest| (log.title, oldest)));

@@ -94,6 +94,7 @@ impl Filter {
             (any_time.clone().with("hours", hours.to_string()), title, self.hours == Some(hours))
         });
         let all = (any_time, language.of(words::ANY_TIME).to_owned(), self.hours.or(self.from).or(self.to).is_none());
+
         let source = html! {
             select id="source" name="source" {
                 option value="" { (language.of(words::ALL)) }
@@ -113,6 +114,7 @@ impl Filter {
             (html::button(language.of(shell::SEARCH)))
             label { input id="routine" type="checkbox" name="routine" value="1" checked[self.routine]; " " (language.of(words::ROUTINE)) }
         };
+
         let target = Link::to("timeline").with_some("hours", self.hours.map(|hours| hours.to_string()));
         html! {
             div id="choice" { (html::search_form(&target.with("in", Zone::current().code()), controls)) }

@@ -102,6 +102,7 @@ async fn show(context: Context) -> Answer {
     let language = context.language;
     let admin = context.admin();
     let filter = Filter::of(language, &context.query)?;
+
     let mut sources = vec![(MEMBERS, language.of(words::MEMBERS)), (AUDIT, language.of(words::AUDIT))];
     sources.extend(admin.components().map(|component| (component.name, component.title)));
     let shared = frontend::shared_protocols(&Vec::from_iter(admin.front_ends()));
@@ -109,11 +110,13 @@ async fn show(context: Context) -> Answer {
     if let Some(unknown) = filter.source.as_ref().filter(|chosen| sources.iter().all(|(name, _)| name != chosen)) {
         return Err(Refusal::not_found(words::unknown_source(language, html::visible(unknown))));
     }
+
     let mut found = Found::new(language, &filter, time_format::now());
     let mut hidden = Vec::new();
     if filter.has(MEMBERS) {
         gather_diaries(&mut found, &context.console.cluster.look_with_diaries().await, &filter);
     }
+
     let is_only = |source| filter.source.as_deref() == Some(source);
     if admin.handle().is_none() {
         found.gaps.push(language.of(words::STARTING).to_owned());
@@ -122,6 +125,7 @@ async fn show(context: Context) -> Answer {
         hidden.extend((!context.allows(Need::Reader)).then_some(words::NEEDS_READER));
         found = with_decisions(&context, &filter, found).await?;
     }
+
     if context.role() < Role::Operator {
         hidden.extend(filter.has(AUDIT).then_some(words::NEEDS_OPERATOR));
     } else if !is_only(MEMBERS) && admin.handle().is_some() {
@@ -129,6 +133,7 @@ async fn show(context: Context) -> Answer {
         let answers = context.console.audit.of_all(&context, "/audit", async move { Some(AuditReport::of(&own)) });
         audit::gather(&mut found, &answers.await?, &filter);
     }
+
     let body = html! {
         (html::heading(language.of(words::TITLE), html! { span.note { (language.of(words::ABOUT)) } }))
         (filter.form(language, &sources))
@@ -199,6 +204,7 @@ fn results(found: Found, filter: &Filter, folders: &TopFolders) -> Markup {
     limits.extend(evicted.into_iter().filter(|(_, oldest)| *oldest >= start).map(|(title, oldest)| {
         words::evicted(language, title, format!("{} {}", html::date(oldest), html::clock(oldest)))
     }));
+
     let (events, next) = events.finish();
     let titles = [words::TIME, words::SOURCE, words::EVENT];
     let mut table = titles.into_iter().fold(Table::new("timeline"), |table, title| table.column(language.of(title)));
@@ -207,6 +213,7 @@ fn results(found: Found, filter: &Filter, folders: &TopFolders) -> Markup {
             html! { time { span.quiet { (html::date(*time)) } " " (time_of_day(Zone::current().shift(*time))) } };
         table.row([time].into_iter().chain(cells(language, event, folders)));
     }
+
     html! {
         @if !gaps.is_empty() {
             (html::notice(Tone::Warning, html! { div id="gaps" { @for gap in &gaps { div { (text(gap)) } } } }))
@@ -264,11 +271,13 @@ fn audit_line(language: Language, member: &str, line: &AdminLine, folders: &TopF
         "failed" => Some(words::FAILED),
         _ => Some(words::UNKNOWN),
     };
+
     let author = match line.user.as_str() {
         "" => words::by_nobody(language, &line.address, member),
         user => words::by(language, user, &line.address, member),
     };
     let operation = if line.operation == BACKUP_OPERATION { "save a backup" } else { &line.operation };
+
     html! {
         span lang="en" { span.quiet { (text(&line.protocol)) } " · " (text(operation)) }
         @for (number, subject) in line.subjects.iter().enumerate() {

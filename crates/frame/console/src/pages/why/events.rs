@@ -86,6 +86,7 @@ impl<'a> Filter<'a> {
                 }
             }
         };
+
         let controls = html! {
             (field(language.of(words::MEMBER), members))
             (field(language.of(words::KIND), kinds))

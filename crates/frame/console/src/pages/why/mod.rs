@@ -42,17 +42,20 @@ fn body(language: Language, snapshot: &Snapshot, query: &Query) -> Markup {
     let hours = query.number::<u64>("hours").filter(|hours| SPANS.contains(hours));
     let filter = Filter::of(query);
     let here = Link::to("why").with_some("hours", hours.map(|hours| hours.to_string()));
+
     let hours = hours.unwrap_or(DEFAULT_SPAN);
     let spans = SPANS.map(|span| {
         let link = filter.link(here.clone()).with("hours", span.to_string());
         (link, duration(language, Duration::from_secs(span * 3600)), span == hours)
     });
+
     let diaries = snapshot.diaries();
     let entries = &snapshot.timeline.entries;
     let events = filter.select(entries);
     let report = [answer(&diaries, entries, snapshot.now), vec![String::new()], events.lines()].concat();
     // A name with a line break must not start a line of its own.
     let report: Vec<String> = report.iter().map(|line| line.replace(char::is_control, "\u{fffd}")).collect();
+
     html! {
         (heading(language.of(words::QUESTION), html! {}))
         (live("answer", html! {

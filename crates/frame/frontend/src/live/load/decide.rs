@@ -36,6 +36,7 @@ pub(in crate::live) fn decide(
     let target = imports.importable(protocol)?;
     let before = Load::of(transaction.state(), protocol);
     let mut load = before;
+
     let is_staging = |run| before.run == run && before.phase.takes_rows();
     let may_begin = |run| before.run != run && !before.phase.has_steps();
     match request {
@@ -85,6 +86,7 @@ pub(in crate::live) fn decide(
             if staged != items {
                 return Err(format!("the members have {staged} of {items} rows: load again. Nothing was changed"));
             }
+
             commit(imports, transaction, protocol, target, load.revision)?;
             record_load(context, transaction, target, &load, items);
             load.phase = Phase::Holding;
@@ -122,9 +124,11 @@ pub(in crate::live) fn decide(
         | Request::Discard { .. }
         | Request::Reset { .. } => {}
     }
+
     if load != before {
         load.put(transaction, protocol);
     }
+
     let state = transaction.state();
     let is_old = matches!(load.phase, Phase::Holding | Phase::Clearing);
     let old_rows = if is_old { target.data_usage(state, protocol).rows } else { 0 };
@@ -212,6 +216,7 @@ fn stage(
         }
         Item::Row { table, key, row } => (*table, *key, row),
     };
+
     let spec = target.tables.iter().find(|spec| spec.id == table);
     let spec = spec.ok_or("the rows belong to another protocol: nothing was changed")?;
     let refused = |why: &str| format!("cannot load {} {}: {why}. Nothing was changed", spec.name, key.escape_ascii());
@@ -222,6 +227,7 @@ fn stage(
     if row.lease() != LeaseId::NONE && StagedLease::of(transaction.state(), protocol, row.lease()).is_none() {
         return Err(refused("its lease is missing"));
     }
+
     let staged_key = row_key(protocol, table, key);
     let bytes = staged_key.len() + row.encoded().len();
     if bytes > MAX_ROW_BYTES {

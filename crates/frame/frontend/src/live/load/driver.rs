@@ -35,6 +35,7 @@ async fn lead(member: &Handle, protocols: &[ProtocolId]) {
         let loads: Vec<_> = protocols.iter().map(|protocol| (*protocol, Load::of(&view, *protocol))).collect();
         let versions: Vec<_> = protocols.iter().map(|protocol| (*protocol, version(&view, *protocol))).collect();
         drop(view);
+
         let stepping = loads.iter().filter(|(_, load)| load.phase.has_steps());
         let mut requests: Vec<_> = stepping.map(|(protocol, _)| step.encode(*protocol)).collect();
         if requests.is_empty() {
@@ -48,6 +49,7 @@ async fn lead(member: &Handle, protocols: &[ProtocolId]) {
                 continue;
             }
         }
+
         for request in requests {
             let reply = member.submit(PROTOCOL, StreamId::NONE, request).await.map_err(|failure| failure.to_string());
             if let Err(failure) = reply.and_then(|reply| Report::read(&reply.bytes)) {

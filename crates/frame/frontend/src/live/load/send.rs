@@ -125,6 +125,7 @@ pub fn check_row_sizes(source: &Source<'_>, request_bytes: usize) -> Result<(), 
             }
         }
     }
+
     if count == 0 {
         return Ok(());
     }
@@ -161,6 +162,7 @@ pub async fn load(
     let batch_bytes = BATCH_BYTES.min(request_bytes / 2);
     let mut sender =
         Sender { target, source, show, run, batch_bytes, total, requests: 0, sent: 0, items: Vec::new(), waiting: 0 };
+
     let committed = match sender.stage(mode).await {
         Ok(()) => sender.ask_for_outcome(Request::Commit { run, items: total }).await?,
         Err(why) => Err(why),

@@ -150,11 +150,13 @@ impl<K> GridChoice<K> {
             shown.extend(new);
             shards.push(shard);
         }
+
         for node in nodes.iter().filter(|node| node.severity.is_some()).chain(&nodes) {
             if shown.len() < NODES_MAX {
                 shown.insert(node.name.clone());
             }
         }
+
         Grid {
             words,
             node_count: nodes.len() as u64,

@@ -176,11 +176,13 @@ pub(super) fn inputs(reader: &Reader<'_>, collection: &str, request: &TaskReques
 fn order<'a>(reader: &Reader<'_>, collection: &str, request: &'a TaskRequest) -> BrowseResult<Order<'a>> {
     let item = admit(reader, collection, request)?;
     let state = &reader.state;
+
     let invalid = |message| BrowseError::new(BrowseErrorKind::Invalid, message);
     let new_name = |input| {
         Some(request.text(input).trim()).filter(|name| !name.is_empty()).ok_or_else(|| invalid("the name is empty"))
     };
     let password = || new_password(request).map(|password| Some(password).filter(|password| !password.is_empty()));
+
     Ok(match request.task {
         task if task == CREATE_USER.name => {
             if password()?.is_some() == request.flag(NO_PASSWORD) {
@@ -222,6 +224,7 @@ pub(super) fn permissions_of(state: &State, role: &str) -> Vec<Permission> {
 pub(super) fn preview(reader: &Reader<'_>, collection: &str, request: &TaskRequest) -> BrowseResult<Preview> {
     let order = order(reader, collection, request)?;
     let state = &*reader.state;
+
     let plain = |english, chinese| vec![Notice::plain(Sentence::new(english, chinese))];
     let removes_root = matches!(
         order,
@@ -229,6 +232,7 @@ pub(super) fn preview(reader: &Reader<'_>, collection: &str, request: &TaskReque
             | Order::RevokeRole { user: ROOT, role: ROOT }
             | Order::DeleteRole { role: ROOT }
     );
+
     let (notices, permissions, users) = match order {
         Order::CreateUser { .. } | Order::SetPassword { .. } => return Ok(Preview::default()),
         Order::CreateRole { role } if accounts::role(state, role).is_some() => return Err(Refusal::RoleExists.into()),
@@ -254,6 +258,7 @@ pub(super) fn preview(reader: &Reader<'_>, collection: &str, request: &TaskReque
         }
         Order::DeleteRole { role } => (Vec::new(), permissions_of(state, role), users_of(state, role)),
     };
+
     let tables = [
         Table::new("permissions", labels::PERMISSIONS, permissions.iter().map(ranges::row)),
         Table::new(USERS, labels::USERS, users.iter().map(Row::new)),
@@ -277,6 +282,7 @@ pub(super) async fn run(reader: Reader<'_>, collection: &str, request: &TaskRequ
     // A request that waits for a hash must not keep an old state.
     let Reader { shared, caller, state, .. } = reader;
     drop(state);
+
     let hashed = |password: &str| shared.hashed(password.to_owned());
     let mut next = None;
     match order {
@@ -320,6 +326,7 @@ pub(super) async fn run(reader: Reader<'_>, collection: &str, request: &TaskRequ
         }
         Order::DeleteRole { role } => submit(shared, &caller, pb::AuthRoleDeleteRequest { role: role.into() }).await?,
     }
+
     let has_login = permit::authenticated(&shared.handle.view(), &caller).is_ok();
     Ok(if has_login { TaskResult { next, ..TaskResult::default() } } else { login_ended() })
 }

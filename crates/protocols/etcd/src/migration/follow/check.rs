@@ -50,17 +50,20 @@ async fn ask(access: &Access, options: &EtcdOptions) -> anyhow::Result<Survey> {
     let mut survey = Survey::default();
     let source = timeout(TIMEOUT, Source::reach(access)).await.context(STALLED)??;
     data(&source, &mut survey).await?;
+
     let members = timeout(TIMEOUT, source.member_count()).await.context(STALLED)??;
     survey.servers = members;
     if members > access.urls().len() {
         survey.unchecked.push(format!("other members: the cluster has {members}. List all in --endpoints"));
     }
+
     if !timeout(TIMEOUT, source.accounts()).await.context(STALLED)?.is_ok_and(|accounts| accounts.is_empty()) {
         survey.facts.push(
             "warning: etcd has users or roles. Only an import brings them and the demand for logins: an empty cluster asks for none"
                 .to_owned(),
         );
     }
+
     let mut pages = Vec::new();
     for server in access.old_servers()? {
         let address = &server.address;
@@ -71,6 +74,7 @@ async fn ask(access: &Access, options: &EtcdOptions) -> anyhow::Result<Survey> {
                 .push(format!("all of {address}, also its demand for certificates: no answer to HTTP: {error}"));
             continue;
         }
+
         survey.compare_tls(&server, version.as_bytes(), "etcd", &options.listener).await;
         let metrics = get(&server, "/metrics").await;
         if metric(&metrics, WATCHES).is_some() {
@@ -82,6 +86,7 @@ async fn ask(access: &Access, options: &EtcdOptions) -> anyhow::Result<Survey> {
         }
         flags(address, &get(&server, "/debug/vars").await, options, &mut survey);
     }
+
     clients(&pages, options, &mut survey);
     Ok(survey)
 }
@@ -98,6 +103,7 @@ async fn data(source: &Source, survey: &mut Survey) -> anyhow::Result<()> {
             .push("the largest value: the database is too large to read. --max-request-bytes limits it".to_owned());
         return Ok(());
     }
+
     let mut next = Some(Vec::new());
     let mut page_keys = FIRST_PAGE;
     let mut count = 0_u64;
@@ -116,6 +122,7 @@ async fn data(source: &Source, survey: &mut Survey) -> anyhow::Result<()> {
         page_keys = next_page_keys(page_keys, page_bytes);
         next = keys.last().filter(|_| more).map(|last| [&last.key[..], &[0]].concat());
     }
+
     survey.facts.push(format!("data: keys {count}, bytes {}", survey.data_bytes));
     survey.load("etcd.max_request_bytes", largest, &format!("the largest value has {largest} bytes with its key"));
     Ok(())
@@ -127,6 +134,7 @@ fn clients(pages: &[String], options: &EtcdOptions, survey: &mut Survey) {
     if pages.is_empty() {
         return;
     }
+
     let load = |name: &str| after_failover(pages.iter().filter_map(|page| metric(page, name)));
     let watches = load(WATCHES);
     let streams = load("etcd_debugging_mvcc_watch_stream_total");
@@ -136,6 +144,7 @@ fn clients(pages: &[String], options: &EtcdOptions, survey: &mut Survey) {
         "load of one member: watches {watches}, watch streams {streams}, connections up to {}",
         survey.connections
     ));
+
     let reason = format!("a member can get {watches} watches on {streams} streams");
     survey.load("etcd.max_watches_per_stream", watches.div_ceil(streams.max(1)), &reason);
     survey.load("limits.client_memory_bytes", client_memory_bytes(watches, streams), &reason);
@@ -144,6 +153,7 @@ fn clients(pages: &[String], options: &EtcdOptions, survey: &mut Survey) {
             "the busiest watch stream. If one has all watches, set etcd.max_watches_per_stream = {watches}"
         ));
     }
+
     if survey.connections == 0 {
         survey.unchecked.push("connections: /metrics lacks process_open_fds. Count them with `ss -tn`".to_owned());
     }

@@ -32,6 +32,7 @@ impl Follower {
             self.import_writer.print(&format!("{} differences were corrected, first {}", found.changed, found.first));
             ensure!(comparisons < COMPARISONS, "differences come back: {}", found.first);
         };
+
         self.import_writer.print("etcd refuses writes from now on (alarm CORRUPT). `etcdctl alarm disarm` ends that");
         source.freeze(true).await?;
         let ended = self.take_last(source, watch, spent <= STANDSTILL).await;

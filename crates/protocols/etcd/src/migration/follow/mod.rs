@@ -114,6 +114,7 @@ async fn run(arguments: &FollowArguments, target: Arc<dyn Target>) -> anyhow::Re
     // An address that is wrong is told at once; later, a silent one may come back.
     let mut source = Source::reach(&arguments.access).await?;
     import_writer.check_server_count(source.member_count().await?).map_err(Error::msg)?;
+
     let position = match import_writer.status() {
         None => Position { cluster: source.head().await?.cluster, copied: Some(Vec::new()), ..Position::default() },
         Some(standing) if standing.stage == Stage::Open => bail!(IS_OVER),
@@ -124,11 +125,13 @@ async fn run(arguments: &FollowArguments, target: Arc<dyn Target>) -> anyhow::Re
     let progress = Progress::begin();
     let mut follower =
         Follower { import_writer, position, leases, accounts: None, page_keys: rows::FIRST_PAGE, progress };
+
     loop {
         let error = match follower.go_on(&source, arguments.finish).await {
             Ok(report) => return Ok(report),
             Err(error) => error,
         };
+
         match error.downcast_ref::<SourceError>() {
             Some(lost) if lost.is_compacted() => {
                 follower.import_writer.print("etcd compacted changes before they were taken: copying what differs");
@@ -138,6 +141,7 @@ async fn run(arguments: &FollowArguments, target: Arc<dyn Target>) -> anyhow::Re
             Some(lost) if lost.is_transient() => follower.import_writer.print(&format!("connecting again: {error:#}")),
             _ => return Err(error),
         }
+
         source = loop {
             sleep(PAUSE).await;
             if let Ok(source) = Source::reach(&arguments.access).await {
@@ -163,23 +167,27 @@ impl Follower {
             head.revision,
             self.position.revision
         );
+
         self.progress.head = head;
         if self.position.revision == 0 {
             self.position.revision = head.revision;
         }
         let mut watch = source.watch(self.position.revision + 1).await?;
         let mut look = interval(LOOK);
+
         // The users come before the keys: a copy with all keys can be opened, and without users it would demand no login.
         if self.accounts.is_none() {
             self.take_accounts(source).await?;
         }
         let mut accounts_due = Instant::now() + ACCOUNTS_INTERVAL;
+
         loop {
             // Changes come first, so that pages are read at a revision that etcd still has.
             self.take_waiting(source, &mut watch).await?;
             if Instant::now() >= accounts_due {
                 accounts_due = self.refresh_accounts(source).await?;
             }
+
             if let Some(from) = self.position.copied.clone() {
                 self.take_page(source, &mut watch, (&from, Step::Copy)).await?;
             } else if finish {

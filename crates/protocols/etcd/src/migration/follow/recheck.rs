@@ -18,6 +18,7 @@ const STATUS_TIMEOUT: Duration = Duration::from_secs(3);
 pub(crate) async fn check_source(finished: &ImportStatus) -> Result<String, String> {
     let Position { cluster, revision, endpoints, accounts_digest, .. } =
         Position::decode(&finished.position[..]).unwrap_or_default();
+
     let mut asked = JoinSet::new();
     for endpoint in endpoints {
         asked.spawn(timeout(STATUS_TIMEOUT, async move {
@@ -27,6 +28,7 @@ pub(crate) async fn check_source(finished: &ImportStatus) -> Result<String, Stri
         }));
     }
     let answers = asked.join_all().await.into_iter().flatten().flatten();
+
     let mut confirmed = Vec::new();
     for (endpoint, source, status) in answers.filter(|(.., status)| status.cluster == cluster) {
         if status.revision > revision {
@@ -43,6 +45,7 @@ pub(crate) async fn check_source(finished: &ImportStatus) -> Result<String, Stri
              writes or changes of users since, they are missing"
         ));
     }
+
     let line = format!("etcd still refuses writes at revision {revision}: stop it now");
     match has_same_accounts(confirmed, accounts_digest).await {
         Some(true) => Ok(line),

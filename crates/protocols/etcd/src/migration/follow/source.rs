@@ -229,6 +229,7 @@ impl Source {
             sum.update(&[u8::from(is_enabled == Some(true))]);
             return Ok(sum.finish().as_ref().to_vec());
         }
+
         let mut client = client!(AuthClient, self);
         for name in users {
             let request = AuthUserGetRequest { name };
@@ -237,6 +238,7 @@ impl Source {
             answer.header = None;
             sum.update(&answer.encode_length_delimited_to_vec());
         }
+
         for role in roles {
             let request = AuthRoleGetRequest { role };
             sum.update(&request.encode_length_delimited_to_vec());

@@ -110,6 +110,7 @@ async fn answer(
     if http_method != Method::POST {
         return (StatusCode::METHOD_NOT_ALLOWED, "Method Not Allowed\n").into_response();
     }
+
     call::mark_json();
     let metadata = metadata_of(&headers);
     let answer = async {
@@ -119,6 +120,7 @@ async fn answer(
             gateway.ask(method, metadata, body, content_length(&headers)).await
         }
     };
+
     let answered = match calls::time_limit(&headers) {
         Some(time_limit) => timeout(time_limit, answer).await.unwrap_or_else(|_| Err(calls::deadline_exceeded())),
         None => answer.await,
@@ -148,6 +150,7 @@ impl Gateway {
         let message = convert(text.len(), move || json::read(&input, &text)).await?;
         let mut request = Request::new(message);
         *request.metadata_mut() = metadata;
+
         let (mut client, path) = self.client(method).await?;
         if method.is_server_streaming() {
             let responses = client.server_streaming(request, path, Raw).await?;
@@ -155,6 +158,7 @@ impl Gateway {
             call::keep_request()?;
             return lines(method, Box::pin(responses.into_inner().fuse()), true).await;
         }
+
         let connection = call::client()?;
         let mut response = client.unary(request, path, Raw).await.map_err(|status| name_limit(status, &connection))?;
         if let Some(text) = large::text(response.extensions_mut()) {
@@ -174,6 +178,7 @@ impl Gateway {
         length: Option<usize>,
     ) -> Result<Response, Status> {
         let (body, has_request) = if length.is_some() { (body, true) } else { await_beginning(body).await };
+
         let (sender, messages) = channel(REQUESTS_AHEAD);
         let (refuse, refusals) = channel(2);
         let client = call::client()?;
@@ -187,6 +192,7 @@ impl Gateway {
                 refuse.closed().await;
             }
         });
+
         let mut request = Request::new(ReceiverStream::new(messages));
         *request.metadata_mut() = metadata;
         let (mut client, path) = self.client(method).await?;

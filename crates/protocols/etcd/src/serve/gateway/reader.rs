@@ -48,11 +48,13 @@ impl<'de> Visitor<'de> for Object<'_> {
                 map.next_value::<IgnoredAny>()?;
                 continue;
             };
+
             let encoded = map.next_value_seed(Field { field: &field, is_element: false, listed })?;
             fields.remove(&field.number());
             if encoded.is_empty() {
                 continue;
             }
+
             if let Some(oneof) = field.containing_oneof()
                 && oneof.fields().any(|other| fields.contains_key(&other.number()))
             {

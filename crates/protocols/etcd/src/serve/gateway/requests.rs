@@ -34,6 +34,7 @@ pub(super) async fn read_body(body: Body, length: Option<usize>, max_bytes: usiz
     let mut deadline = Instant::now() + timeout;
     let mut chunk = Bytes::new();
     let mut is_reserved = false;
+
     loop {
         if !is_reserved && length.unwrap_or(whole.len() + chunk.len()) > SMALL_BYTES {
             let most = length.unwrap_or(max_bytes).min(max_bytes);
@@ -42,10 +43,12 @@ pub(super) async fn read_body(body: Body, length: Option<usize>, max_bytes: usiz
             // The wait was not the client's fault.
             deadline = Instant::now() + timeout;
         }
+
         if whole.len() + chunk.len() > max_bytes {
             return Err(too_large(&client, max_bytes));
         }
         whole.extend_from_slice(&chunk);
+
         chunk = match timeout_at(deadline, chunks.next()).await.map_err(|_| overdue(&client))? {
             Some(chunk) => chunk.map_err(|error| Status::invalid_argument(error.to_string()))?,
             None => return Ok(whole),
@@ -68,16 +71,19 @@ pub(super) async fn read_requests(
     let mut resident = Resident::new(&client.account);
     let timeout = client.options.receive_timeout;
     let mut deadline = None;
+
     loop {
         let chunk = match deadline {
             Some(deadline) => timeout_at(deadline, chunks.next()).await.map_err(|_| overdue(&client))?,
             None => chunks.next().await,
         };
         let Some(Ok(chunk)) = chunk else { return Ok(()) };
+
         resident.try_grow(((splitter.unread_bytes() + chunk.len()) * STREAM_COPIES).saturating_sub(SMALL_BYTES))?;
         let Ok(texts) = splitter.push(&chunk) else {
             return if splitter.is_overfull() { Err(too_large(&client, max_bytes)) } else { Ok(()) };
         };
+
         for text in texts {
             let Ok(message) = json::read(&input, &text) else { return Ok(()) };
             if messages.send(message).await.is_err() {
@@ -85,6 +91,7 @@ pub(super) async fn read_requests(
             }
             deadline = None;
         }
+
         deadline = splitter.is_within_value().then(|| deadline.unwrap_or_else(|| Instant::now() + timeout));
     }
 }

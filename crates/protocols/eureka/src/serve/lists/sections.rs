@@ -71,6 +71,7 @@ impl<V: Copy + PartialEq> Sections<V> {
         let between = packer.pack(separator);
         let mut parts = Vec::new();
         let mut start = 0;
+
         while start < items.len() {
             let run = first_run(&items[start..]);
             let section = old.remove(run[0].name).filter(|section| section.holds(run)).unwrap_or_else(|| {
@@ -82,6 +83,7 @@ impl<V: Copy + PartialEq> Sections<V> {
                 let applications = run.iter().map(|item| (item.name.to_owned(), item.version)).collect();
                 Section { applications, parts: text.finish() }
             });
+
             if !parts.is_empty() && !section.parts.is_empty() {
                 parts.extend_from_slice(&between);
             }

@@ -51,6 +51,7 @@ async fn follow(shared: &Arc<Shared>, peer: &Arc<Peer>) {
     let mut connection = Connection::new(&peer.link, &shared.member);
     let mut differences = Differences::default();
     let mut heard = Instant::now();
+
     loop {
         let answer = connection.call(Method::GET, "apps/", Bytes::new()).await;
         // Without a quorum, the next round does the work.
@@ -77,6 +78,7 @@ async fn follow(shared: &Arc<Shared>, peer: &Arc<Peer>) {
                 }
             }
         }
+
         tokio::time::sleep(shared.settings.peers.interval).await;
     }
 }

@@ -150,6 +150,7 @@ fn step(caller: &Caller, state: &State, item: &Item) -> Result<Step, Error> {
         drop(shared.peers.doubts.try_send(Doubt { name: name.clone(), question, member: caller.member.clone() }));
         answer(StatusCode::OK)
     };
+
     if item.action == Action::Register {
         let sent = item.instance_info.as_deref().ok_or_else(|| Error::Invalid("no instance".to_owned()))?;
         let register = registration(shared, sent, &name.0, client, Source::Peer)?;
@@ -157,6 +158,7 @@ fn step(caller: &Caller, state: &State, item: &Item) -> Result<Step, Error> {
         let was_removed = gone.is_some_and(|gone| Some(gone.dirty_milliseconds) >= register.dirty_milliseconds);
         return if was_removed { doubt(Question::IsBack(register.into())) } else { Ok(Step::commit(register)) };
     }
+
     let Some((standing, lease)) = eureka::standing(state, &shared.scope, &name.0, &name.1) else {
         return answer(StatusCode::NOT_FOUND);
     };
@@ -236,6 +238,7 @@ pub(super) async fn settle_doubts(shared: Arc<Shared>, mut doubted: Receiver<Dou
                 continue;
             }
         };
+
         let mut is_listed = false;
         let mut is_absent = false;
         for (peer, connection) in peers.all.iter().zip(&mut connections) {
@@ -246,6 +249,7 @@ pub(super) async fn settle_doubts(shared: Arc<Shared>, mut doubted: Receiver<Dou
             is_listed |= matches!(known, Ok(Known::Dirty(_)));
             is_absent |= known == Ok(Known::Absent);
         }
+
         // The sender of a true cancellation no longer has the instance. Without any answer, the call counts.
         let is_true = if is_cancellation { is_absent || !is_listed } else { !is_absent };
         if is_true {

@@ -273,6 +273,7 @@ impl<'a> Connection<'a> {
             request = request.header(AUTHORIZATION, authorization.get().as_str());
         }
         let request = request.body(Full::new(body))?;
+
         sender.ready().await?;
         let (head, body) = sender.send_request(request).await?.into_parts();
         let body = Limited::new(body, ANSWER_BYTES_MAX).collect().await?.to_bytes();

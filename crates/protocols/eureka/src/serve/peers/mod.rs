@@ -139,6 +139,7 @@ impl Shared {
         if !self.peers.is_on() {
             return summary;
         }
+
         let view = self.member.view();
         let mut on_old_servers = APPLICATIONS_ON_OLD_SERVERS.warning();
         let mut replicas = 0_u64;
@@ -153,6 +154,7 @@ impl Shared {
                 last = Some(application);
             }
         }
+
         let have_clients = replicas > 0 || self.peers.all.iter().any(|peer| peer.has_lost_client());
         let is_silent = have_clients && lock(&self.peers.last_batch).is_none_or(|time| time.elapsed() > SILENCE);
         summary

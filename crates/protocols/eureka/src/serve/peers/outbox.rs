@@ -91,6 +91,7 @@ fn items(state: &State, scope: &Scope, name: &Name, wanted: Wanted) -> Option<Ve
         status: Some(status.name().to_owned()),
         ..item(action, name)
     };
+
     // A cancellation has ended the override, although the ID is back.
     let sets_status = wanted.sets_status || (wanted.cancelled.is_some() && !standing.is_replica);
     let mut items = Vec::new();
@@ -100,6 +101,7 @@ fn items(state: &State, scope: &Scope, name: &Name, wanted: Wanted) -> Option<Ve
             None => with(Action::DeleteStatusOverride, standing.status()),
         });
     }
+
     // The registration comes last: a status that the client has reported since wins over the override.
     if wanted.registers || (sets_status && !standing.is_replica) {
         // An override of another protocol stays here, since its end would not follow it.
@@ -107,6 +109,7 @@ fn items(state: &State, scope: &Scope, name: &Name, wanted: Wanted) -> Option<Ve
         let instance_info = Some(peer::nested(&mapping::instance(entry)));
         items.push(Item { instance_info, ..with(Action::Register, standing.status()) });
     }
+
     if wanted == Wanted::RENEWAL {
         let overridden_status = standing.overridden().map(|status| status.name().to_owned());
         items.push(Item { overridden_status, ..with(Action::Heartbeat, standing.status()) });
@@ -173,6 +176,7 @@ async fn send_batch(
             },
         }
     }
+
     let batch = Batch { replication_list };
     let answer = connection.call(Method::POST, "peerreplication/batch/", peer::encode(&batch).into()).await?;
     let is_unread = matches!(answer.status, StatusCode::BAD_REQUEST | StatusCode::PAYLOAD_TOO_LARGE);
@@ -181,6 +185,7 @@ async fn send_batch(
         let empty = peer::encode(&Batch { replication_list: Vec::new() });
         return connection.call(Method::POST, "peerreplication/batch/", empty.into()).await?.into_body().map(|_| false);
     }
+
     let replies: Replies = peer::parse(&answer.into_body()?).map_err(|_| "the answer is not that of Eureka")?;
     for (sent, reply) in batch.replication_list.into_iter().zip(replies.response_list) {
         // After a 409, the leader's next comparison takes the peer's newer instance.

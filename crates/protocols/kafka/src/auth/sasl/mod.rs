@@ -75,6 +75,7 @@ impl Exchange {
         if token.len() > TOKEN_BYTES {
             return Err(format!("the message has {} bytes: the limit is {TOKEN_BYTES}", token.len()));
         }
+
         match self {
             Exchange::Begun(Mechanism::Plain) => {
                 let user = plain::verify(token, users)?;

@@ -117,12 +117,14 @@ impl Challenge {
         if !answer.strip_prefix(&*expected).is_some_and(|rest| rest.is_empty() || rest.starts_with(',')) {
             return Err("the answer is to another challenge".to_owned());
         }
+
         let messages = format!("{},{answer}", self.messages);
         let digest = self.hash.algorithms().0;
         let proof = STANDARD.decode(proof).map_err(|_| invalid)?;
         if proof.len() != digest.output_len() {
             return Err(invalid.to_owned());
         }
+
         let is_proven = |credential: &&UserScramCredentialRecord| {
             let signature = self.hash.sign(&credential.stored_key, messages.as_bytes());
             let client_key: Vec<u8> = proof.iter().zip(signature.as_ref()).map(|(one, other)| one ^ other).collect();
@@ -133,6 +135,7 @@ impl Challenge {
             .iter()
             .find(is_proven)
             .ok_or_else(|| format!("wrong password of user {:?}", self.user()))?;
+
         Ok(format!("v={}", STANDARD.encode(self.hash.sign(&proven.server_key, messages.as_bytes()))))
     }
 }

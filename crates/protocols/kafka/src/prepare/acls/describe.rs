@@ -26,6 +26,7 @@ impl Decision<'_, '_> {
             .with_operation(request.operation)
             .with_permission_type(request.permission_type);
         check_filter(&filter)?;
+
         let mut resources: BTreeMap<(i8, String, i8), Vec<AclDescription>> = BTreeMap::new();
         for entry in self.matching(&filter) {
             let described = AclDescription::default()
@@ -38,6 +39,7 @@ impl Decision<'_, '_> {
                 .or_default()
                 .push(described);
         }
+
         let resources = resources.into_iter().map(|((resource_type, name, pattern_type), entries)| {
             DescribeAclsResource::default()
                 .with_resource_type(resource_type)

@@ -33,6 +33,7 @@ impl Kafka {
         if has_log && (epoch::not_ready_reason(tables).is_some() || epoch::is_restored(tables)) {
             return Ok(Reply::Refused("Kafka's controllers are starting from a backup: try again".to_owned()));
         }
+
         if let Err(reason) = orders::carry_out(context, transaction, command) {
             return Ok(Reply::Refused(reason));
         }
@@ -40,6 +41,7 @@ impl Kafka {
             // An order can come before the first broker.
             return Ok(Reply::Done);
         }
+
         Decision::run(&self.rules, context, transaction, Request::default(), &[], |decision| {
             decision.reconcile_moves();
             match command {

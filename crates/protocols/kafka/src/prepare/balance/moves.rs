@@ -110,6 +110,7 @@ impl<'t> Decision<'_, 't> {
         if partition.partition_epoch != step.partition_epoch {
             return Err(format!("the partition has epoch {}, not {}", partition.partition_epoch, step.partition_epoch));
         }
+
         let cause = &step.cause[..step.cause.floor_char_boundary(CAUSE_BYTES)];
         match step.action {
             PartitionAction::Cancel => self.cancel_move(context, &partition, cause),
@@ -129,9 +130,11 @@ impl<'t> Decision<'_, 't> {
                     cause: cause.to_owned(),
                     started_unix_milliseconds: self.transaction().time_milliseconds(),
                 };
+
                 self.check_brokers(balance, &moving)?;
                 let is_repair = self.is_lost(from, &partition);
                 counts.check(balance, &moving, is_repair)?;
+
                 counts.add(&moving, is_repair);
                 self.start_move(context, &partition, &moving);
                 Ok(())

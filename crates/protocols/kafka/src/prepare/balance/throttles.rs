@@ -51,18 +51,21 @@ pub(super) fn update(transaction: &mut Transaction<'_>, moves: &[Move]) -> Vec<C
         let present = tables.setting(resource_type, &resource_name, &name);
         let topic_id = tables.topic_id(&resource_name).filter(|_| resource_type == TOPIC).unwrap_or(Uuid::nil());
         let ours = row.as_ref().filter(|row| row.topic_id == topic_id).map_or("", |row| &row.value);
+
         let Merged { value, ours } = if resource_type == TOPIC {
             merge_list(present.as_deref(), ours, &wanted)
         } else {
             let has_default = tables.setting(BROKER, "", &name).is_some();
             merge_rate(present.as_deref(), ours, wanted.first().filter(|_| !has_default))
         };
+
         let next = Throttle { resource_type, resource_name, name, topic_id, value: ours };
         match row {
             Some(row) if next.value.is_empty() => row.delete(transaction),
             row if !next.value.is_empty() && row.as_ref() != Some(&next) => next.write(transaction),
             _ => {}
         }
+
         if value != present {
             records.push(ConfigRecord { resource_type, resource_name: next.resource_name, name: next.name, value });
         }
@@ -90,6 +93,7 @@ fn slots(tables: Tables<'_>, moves: &[Move]) -> BTreeMap<(i8, String, String), S
             rates.insert((broker, rate));
         }
     }
+
     if !rates.is_empty() {
         let bytes_per_second = tables.balance().settings.throttle_bytes_per_second.to_string();
         for (broker, rate) in rates.into_iter().filter(|(broker, _)| tables.broker(*broker).is_some()) {
@@ -97,6 +101,7 @@ fn slots(tables: Tables<'_>, moves: &[Move]) -> BTreeMap<(i8, String, String), S
             slot.wanted.insert(bytes_per_second.clone());
         }
     }
+
     for row in tables.throttles() {
         let slot = slots.entry((row.resource_type, row.resource_name.clone(), row.name.clone())).or_default();
         slot.row = Some(row);

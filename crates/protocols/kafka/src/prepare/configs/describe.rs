@@ -62,10 +62,12 @@ impl Decision<'_, '_> {
             let message = format!("The request names {} resources: the limit is {RESOURCES}.", request.resources.len());
             return Err(ApiError::new(ResponseError::PolicyViolation, message));
         }
+
         let mut room = ANSWER_BYTES;
         let results = request.resources.iter().map(|resource| {
             let described = self.describe(resource, controller);
             let (code, message) = outcome(&described);
+
             let wanted: BTreeSet<&StrBytes> = resource.configuration_keys.iter().flatten().collect();
             let is_wanted =
                 |setting: &DescribeConfigsResourceResult| wanted.is_empty() || wanted.contains(&setting.name);
@@ -74,6 +76,7 @@ impl Decision<'_, '_> {
             if !request.include_synonyms {
                 settings.iter_mut().for_each(|setting| setting.synonyms.clear());
             }
+
             room = room.checked_sub(settings.iter().map(weight).sum()).ok_or_else(|| {
                 let message = format!("The answer has more than {ANSWER_BYTES} bytes: name fewer resources.");
                 ApiError::new(ResponseError::PolicyViolation, message)
@@ -91,6 +94,7 @@ impl Decision<'_, '_> {
         let kind = resource.resource_type;
         let name = &*resource.resource_name;
         self.may_describe(kind, name)?;
+
         let invalid = |message: String| Err(ApiError::new(ResponseError::InvalidRequest, message));
         match kind {
             TOPIC => {
@@ -129,6 +133,7 @@ impl Decision<'_, '_> {
         let settings = known.iter().map(|&(setting, values, default)| {
             let own = self.cluster.tables.setting(kind, name, setting);
             let mut synonyms: Vec<_> = own.map(|value| synonym(setting, value, source)).into_iter().collect();
+
             let inherited = inherited(setting);
             let set = inherited.as_deref().map_or_else(Vec::new, |name| self.broker_setting(name, controller));
             let last = match inherited.as_deref() {
@@ -145,6 +150,7 @@ impl Decision<'_, '_> {
                 Some(name) if set.iter().all(|value| value.source != DEFAULT) => Some((name, default)),
                 _ => None,
             };
+
             synonyms.extend(set);
             synonyms.extend(last.map(|(name, value)| synonym(name, value.to_owned(), DEFAULT)));
             described(setting, synonyms, default).with_config_type(number_of(values))

@@ -36,16 +36,19 @@ pub(crate) fn invalid_setting(setting: &ConfigRecord, level: i16) -> Option<(&'s
         CLIENT_METRICS => "subscriptions of client metrics",
         _ => return None,
     };
+
     let name = &*setting.name;
     let value = setting.value.clone()?;
     if setting.resource_type == TOPIC && (name == REMOVED || level > KAFKA_3_9 && is_old(name)) {
         return Some((kind, InvalidSetting::Removed));
     }
+
     let number = value.trim().parse::<i64>().ok();
     let resource = Resource { kind: setting.resource_type, name: setting.resource_name.clone() };
     let alone = BTreeMap::from([(name.to_owned(), value)]);
     let (_, why) = outcome(&check_settings(&resource, &alone, &GroupLimits::default()));
     let refused = InvalidSetting::Refused(why?.to_string());
+
     let invalid_setting = match TOPIC_SETTINGS.iter().find(|(known, ..)| *known == name) {
         _ if resource.kind == GROUP && number.is_some() => InvalidSetting::Bounded,
         _ if resource.kind != TOPIC => refused,

@@ -33,6 +33,7 @@ impl GroupLimits {
                 return Err(invalid("is a duplicate: remove one"));
             }
         }
+
         for (setting, values) in bounded().filter(|_| !limits.0.is_empty()) {
             if let Values::Whole(lowest, highest) = limits.apply(setting, values)
                 && lowest > highest

@@ -83,6 +83,7 @@ impl Decision<'_, '_> {
                 decision.set_configs(resource, settings.into_values().collect(), false)
             },
         )?;
+
         let answers = answers.into_iter().map(|(resource, (code, message))| {
             AlterConfigsResourceResponse::default()
                 .with_resource_type(resource.kind)
@@ -112,6 +113,7 @@ impl Decision<'_, '_> {
                 decision.set_configs(resource, settings.collect(), false)
             },
         )?;
+
         let answers = answers.into_iter().map(|(resource, (code, message))| {
             ReplacedConfigs::default()
                 .with_resource_type(resource.kind)
@@ -184,9 +186,11 @@ impl Decision<'_, '_> {
                     let message = format!("Can't {operation} to key {name} because its type is not LIST.");
                     return Err(ApiError::new(ResponseError::InvalidConfig, message));
                 };
+
                 let present = self.cluster.tables.setting(resource.kind, &resource.name, &name);
                 let present = present.unwrap_or_else(|| default.to_owned());
                 let mut items: Vec<&str> = present.split(',').filter(|item| !item.is_empty()).collect();
+
                 let given = given().unwrap_or_default();
                 // A comma at the end adds no item.
                 let given = given.strip_suffix(',').unwrap_or(&given).split(',');
@@ -221,6 +225,7 @@ impl Decision<'_, '_> {
         let tables = self.cluster.tables;
         let present = if is_new { Vec::new() } else { tables.settings(resource.kind, &resource.name) };
         let present: BTreeMap<String, String> = present.into_iter().collect();
+
         let mut all = present.clone();
         let mut records = Vec::new();
         let mut cleared = Vec::new();
@@ -236,6 +241,7 @@ impl Decision<'_, '_> {
             if present.get(&name) == value.as_ref() && resource.kind != BROKER {
                 continue;
             }
+
             self.check_min_in_sync(resource, &name, value.as_deref())?;
             if resource.kind == BROKER {
                 check_broker_setting(&name, value.as_deref())?;
@@ -247,6 +253,7 @@ impl Decision<'_, '_> {
             if resource.kind == TOPIC && value.is_some() && self.cluster.level > KAFKA_3_9 && is_old(&name) {
                 return Err(ApiError::new(ResponseError::InvalidConfig, format!("Unknown config name: {name}")));
             }
+
             match &value {
                 Some(value) if value.len() > VALUE_BYTES => {
                     let message = format!("The value of {name} has {} bytes: the limit is {VALUE_BYTES}.", value.len());
@@ -255,10 +262,12 @@ impl Decision<'_, '_> {
                 Some(value) => all.insert(name.clone(), value.clone()),
                 None => all.remove(&name),
             };
+
             if name == MIN_IN_SYNC && self.cluster.has_eligible_replicas {
                 let topic_name = if resource.kind == TOPIC { resource.name.clone() } else { String::new() };
                 cleared.push(ClearElrRecord { topic_name }.into());
             }
+
             if (records.len() + 1) * resource.name.len() > NAME_BYTES_IN_RECORDS {
                 let message = format!(
                     "The records of the resource have more than {NAME_BYTES_IN_RECORDS} bytes: name fewer settings."
@@ -269,6 +278,7 @@ impl Decision<'_, '_> {
             let resource_name = resource.name.clone();
             records.push(ConfigRecord { resource_type, resource_name, name, value }.into());
         }
+
         // The configuration was checked when it was read.
         let limits = GroupLimits::parse(self.cluster.rules.group_limits.as_deref()).unwrap_or_default();
         check_settings(resource, &all, &limits)?;
@@ -279,6 +289,7 @@ impl Decision<'_, '_> {
         if !is_new {
             self.check_exists(resource)?;
         }
+
         records.extend(cleared);
         Ok(records)
     }
@@ -415,6 +426,7 @@ fn check_settings(
         BROKER => return Ok(()),
         _ => {}
     }
+
     let old = if resource.kind == TOPIC { OLD_TOPIC_SETTINGS } else { &[] };
     for (name, value) in settings {
         let (_, values, _) =
@@ -433,6 +445,7 @@ fn check_settings(
             ApiError::new(error, format!("Invalid value {value} for configuration {name}: {cause}"))
         })?;
     }
+
     let number =
         |name: &str, default: i64| settings.get(name).map_or(default, |value| value.trim().parse().unwrap_or(default));
     let shortest = number("min.compaction.lag.ms", 0);
@@ -441,6 +454,7 @@ fn check_settings(
         let message = format!("min.compaction.lag.ms ({shortest}) must not exceed max.compaction.lag.ms ({longest})");
         return Err(invalid(message));
     }
+
     for kind in ["consumer", "share", "streams"].into_iter().filter(|_| resource.kind == GROUP) {
         let heartbeat = format!("{kind}.heartbeat.interval.ms");
         let session = format!("{kind}.session.timeout.ms");

@@ -58,18 +58,21 @@ fn conflicts(topic: &Settings, cluster: &Settings) -> Vec<String> {
             || TOPIC_SETTINGS.iter().find(|(known, ..)| *known == name).map(|(.., value)| (*value).to_owned());
         topic.get(name).cloned().or_else(|| from_node(name, cluster)).or_else(default).unwrap_or_default()
     };
+
     let policy = value("cleanup.policy");
     if parts(&policy).any(|policy| policy != "delete") {
         found.push(format!(
             "Tiered storage needs cleanup.policy=delete, not {policy}: compacted topics are not supported."
         ));
     }
+
     for unit in ["bytes", "ms"] {
         let number = |name: &str| value(&format!("{name}.{unit}")).trim().parse().unwrap_or(UNLIMITED);
         let whole = number("retention");
         let local = number("local.retention");
         let lag = number("remote.copy.lag");
         let local = if local == AS_RETENTION { whole } else { local };
+
         if whole >= 0 && (local == UNLIMITED || local > whole) {
             found.push(format!(
                 "local.retention.{unit} ({local}) must not be -1 or exceed retention.{unit} ({whole}). Set both on the topic."

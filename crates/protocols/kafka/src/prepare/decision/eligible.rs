@@ -33,6 +33,7 @@ impl Decision<'_, '_> {
             self.progress.clearing_since = self.next_offset();
             self.progress.clearing = prefixes;
         }
+
         while self.progress.clearing_rounds < ROUNDS {
             self.once(Walk::ClearEligible, Decision::clear_eligible)?;
             if self.has_no_new_eligible() {
@@ -42,6 +43,7 @@ impl Decision<'_, '_> {
             self.progress.clearing_rounds += 1;
             self.progress.clearing_since = self.next_offset();
         }
+
         let decided = decide(self);
         let (prefixes, _) = self.to_clear();
         let was_walked = |prefix| self.progress.clearing.binary_search(prefix).is_ok();

@@ -190,6 +190,7 @@ impl<'s, 't> Decision<'s, 't> {
             let text = format!("The request names too many items: the limit is {RECORDS}.");
             return encode(&A::refused(&message, &ApiError::new(ResponseError::PolicyViolation, text)), version);
         }
+
         let is_allowed = self.progress.is_allowed || right.is_none_or(|operation| self.demand_on_cluster(operation));
         self.progress.is_allowed = is_allowed;
         let decided = if is_allowed {
@@ -200,11 +201,13 @@ impl<'s, 't> Decision<'s, 't> {
         if self.is_paused {
             return None;
         }
+
         let is_whole = self.effects.records().len() <= RECORDS;
         let decided = decided.and_then(|answer| {
             let message = format!("The request changes too much at once: the limit is {RECORDS} records.");
             is_whole.then_some(answer).ok_or_else(|| ApiError::new(ResponseError::PolicyViolation, message))
         });
+
         let answer = decided.unwrap_or_else(|refusal| {
             self.progress.report.is_too_large = refusal.code == ResponseError::PolicyViolation;
             self.effects = Effects::default();

@@ -29,9 +29,11 @@ pub(super) fn inputs(state: &State) -> Vec<Input> {
             namespaces.push((id.to_string(), Sentence::name(&format!("{} ({id})", description.name))));
         }
     }
+
     namespaces.sort_by(|(_, one), (_, other)| one.english.cmp(&other.english));
     namespaces.insert(0, (PUBLIC.to_owned(), Sentence::name(PUBLIC)));
     namespaces.push((ALL.to_owned(), Sentence::new("All namespaces", "所有命名空间")));
+
     let actions = [
         ("r", Text::new("Read (r)", "只读 (r)")),
         ("w", Text::new("Write (w)", "只写 (w)")),
@@ -43,6 +45,7 @@ pub(super) fn inputs(state: &State) -> Vec<Input> {
         ("naming", Text::new("Services", "服务")),
         (LOCK, Text::new("Locks", "锁")),
     ];
+
     let pattern = |name, title| Input::new(name, title, InputKind::Line).initial(ALL).hint(PATTERN).required().logged();
     vec![
         Input::new("namespace", Text::new("Namespace", "命名空间"), InputKind::Choice(namespaces)).required().logged(),

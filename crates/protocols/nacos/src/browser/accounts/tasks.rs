@@ -123,6 +123,7 @@ pub(in crate::browser) fn inputs(
     request: &TaskRequest,
 ) -> BrowseResult<Vec<Input>> {
     admit(shared, caller, collection, request)?;
+
     let view = caller.member.view();
     let item = text(request.name())?;
     let new_name = |name, title| Input::new(name, title, InputKind::Line).required().logged();
@@ -131,6 +132,7 @@ pub(in crate::browser) fn inputs(
             rows::users(&view).filter(|(name, user)| name != ADMINISTRATOR && user.roles.iter().all(|own| own != role));
         name_choice("user", USER, others.map(|(name, _)| name))
     };
+
     Ok(match request.task {
         task if task == CREATE_USER.name => [vec![new_name("user", USER)], password_inputs(false)].concat(),
         task if task == SET_PASSWORD.name => {
@@ -164,6 +166,7 @@ fn order<'a>(state: &State, request: &'a TaskRequest) -> BrowseResult<Order<'a>>
         let is_bound = rows::user(state, user).is_some_and(|user| user.roles.iter().any(|own| own == role));
         if is_bound { Ok(Order::Unbind { role, user }) } else { Err(BrowseError::not_found("binding")) }
     };
+
     Ok(match request.task {
         task if task == CREATE_USER.name => {
             Order::CreateUser { user: request.text("user").trim(), password: new_password(request)? }
@@ -205,6 +208,7 @@ pub(in crate::browser) fn preview(
     request: &TaskRequest,
 ) -> BrowseResult<Preview> {
     admit(shared, caller, collection, request)?;
+
     let view = caller.member.view();
     let of_role = |role: &str| rows::role(&view, role).permissions;
     let (sentence, permissions, users) = match order(&view, request)? {
@@ -225,6 +229,7 @@ pub(in crate::browser) fn preview(
         }
         Order::DeleteRole { role } => (None, of_role(role), users_of(&view, role)),
     };
+
     let tables = [
         Table::new("permissions", PERMISSIONS_TITLE, permissions.iter().map(|granted| permission_row(&view, granted))),
         Table::new(USERS, USERS_TITLE, users.iter().map(Row::new)),
@@ -257,6 +262,7 @@ pub(in crate::browser) async fn run(
 ) -> BrowseResult<TaskResult> {
     admit(shared, caller, collection, request)?;
     let order = order(&caller.member.view(), request)?;
+
     let mut next = None;
     match order {
         Order::CreateUser { user, password } => {

@@ -79,6 +79,7 @@ fn compare(state: &State, prefixes: &[Vec<u8>; 2], mut steps: usize) -> Comparis
         Some(row)
     };
     let mut rows = [advance(0, &mut keys[0]), advance(1, &mut keys[1])];
+
     loop {
         let (first, met) = match rows {
             [None, None] => return comparison,
@@ -90,11 +91,13 @@ fn compare(state: &State, prefixes: &[Vec<u8>; 2], mut steps: usize) -> Comparis
                 Ordering::Greater => (1, [None, other]),
             },
         };
+
         let bytes: usize = met.iter().flatten().map(|row| row.value().len()).sum();
         let Some(left) = steps.checked_sub(1 + bytes / STEP_BYTES) else {
             return Comparison { is_cut: true, ..comparison };
         };
         steps = left;
+
         match met.map(|row| row.and_then(formal)) {
             [Some(one), Some(other)] if one == other => comparison.equal += 1,
             [Some(_), Some(_)] => comparison.different.add(&keys[first]),
@@ -102,6 +105,7 @@ fn compare(state: &State, prefixes: &[Vec<u8>; 2], mut steps: usize) -> Comparis
             [None, Some(_)] => comparison.only[1].add(&keys[first]),
             [None, None] => {}
         }
+
         for side in (0..2).filter(|side| met[*side].is_some()) {
             rows[side] = advance(side, &mut keys[side]);
         }
@@ -126,8 +130,10 @@ pub(super) fn report(step: Step<'_>) -> BrowseResult<Preview> {
         config::check_key(&ConfigKey::new(id, optional(group).unwrap_or("-"), "-"))?;
         step.authorize_all(Action::Read, id, group)?;
     }
+
     let prefixes = ids.map(|id| ConfigKey::prefix(id, optional(group)));
     let Comparison { equal, different, only, is_cut } = compare(step.state, &prefixes, STEPS_MAX);
+
     let [one, other] = ids.map(|id| namespaces::display_name(step.state, id).unwrap_or_else(|| id.to_owned()));
     let [changed, here, there] = [different.count, only[0].count, only[1].count];
     let mut notices = vec![Notice::plain(Sentence::new(
@@ -140,6 +146,7 @@ pub(super) fn report(step: Step<'_>) -> BrowseResult<Preview> {
             "配置过多，对比未完成。请按分组逐个对比。",
         )));
     }
+
     let key = |side: usize, rest: &[u8]| ConfigKey::decode(&[&prefixes[side], rest].concat()).unwrap_or_default();
     let time =
         |key: &ConfigKey| step.state.get(CONFIGS, &key.encode()).map(|row| decode::<Head>(row).modified_milliseconds);
@@ -157,6 +164,7 @@ pub(super) fn report(step: Step<'_>) -> BrowseResult<Preview> {
         Table::new("only_here", Text::new("Only in this namespace", "仅在此命名空间"), alone(0)),
         Table::new("only_there", Text::new("Only in the other namespace", "仅在另一个命名空间"), alone(1)),
     ];
+
     Ok(Preview {
         notices,
         tables: tables.into_iter().filter(|table| !table.rows.is_empty()).collect(),

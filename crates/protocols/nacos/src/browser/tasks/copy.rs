@@ -195,12 +195,14 @@ fn decide(step: Step<'_>, copies: &mut [Copied], policy: Policy, token: &mut Vec
             config::admit(step.shared, step.caller, Action::Write, key)?;
         }
         config::check_publication(&step.shared.settings.config, &copy.publication)?;
+
         let encoded = key.encode();
         let target = step.state.get(CONFIGS, &encoded).map(decode::<Head>);
         if !targets.insert(encoded) {
             return Err(invalid(&format!("two configurations would become {}: keep their groups", short_name(key))));
         }
         step.note(token, key, &Variant::Formal);
+
         let Some(target) = target else {
             if policy == Policy::Overwrite {
                 // So the leader refuses to replace another content that is created while the task runs.
@@ -208,6 +210,7 @@ fn decide(step: Step<'_>, copies: &mut [Copied], policy: Policy, token: &mut Vec
             }
             continue;
         };
+
         copy.is_readable = reading.allows(resource(key));
         copy.fate = match policy {
             Policy::Abort => Fate::Conflict,
@@ -246,6 +249,7 @@ pub(super) fn plan(step: Step<'_>) -> BrowseResult<(Preview, Plan)> {
 fn describe(step: Step<'_>, preview: &mut Preview, copies: &[Copied], namespace: &str) {
     let with = |fate: Fate| copies.iter().filter(move |copy| copy.fate == fate);
     let [conflicts, overwritten, new, skipped, equal] = FATES.map(|(fate, ..)| with(fate).count());
+
     let title = namespaces::title(step.state, namespace);
     if conflicts > 0 {
         preview.refusal = Some(Sentence::new(
@@ -270,6 +274,7 @@ fn describe(step: Step<'_>, preview: &mut Preview, copies: &[Copied], namespace:
         );
         preview.notices.push(if overwritten > 0 { Notice::warning(sentence) } else { Notice::plain(sentence) });
     }
+
     let readable = || with(Fate::Overwritten).filter(|copy| copy.is_readable);
     let gray = with_variants(step, readable().map(|copy| &copy.publication.key));
     if gray > 0 {
@@ -278,6 +283,7 @@ fn describe(step: Step<'_>, preview: &mut Preview, copies: &[Copied], namespace:
             format!("{gray} 个目标配置有灰度内容，使用灰度内容的客户端不会收到此次修改。"),
         )));
     }
+
     let loses_key = |copy: &&Copied| {
         let Publication { key, details, .. } = &copy.publication;
         let target = step.state.get(CONFIGS, &key.encode()).map(decode::<Head>).unwrap_or_default();
@@ -292,15 +298,18 @@ fn describe(step: Step<'_>, preview: &mut Preview, copies: &[Copied], namespace:
             format!("{decrypted} 个已加密的目标配置将被未加密的内容覆盖。请使用其客户端发布这些配置。"),
         )));
     }
+
     if readable().nth(DIFFERENCES_MAX).is_some() {
         preview.notices.push(Notice::plain(Sentence::new(
             format!("This page shows the differences of only the first {DIFFERENCES_MAX} overwritten configurations."),
             format!("本页仅显示前 {DIFFERENCES_MAX} 个被覆盖配置的差异。"),
         )));
     }
+
     for (fate, name, title) in FATES.into_iter().filter(|(fate, ..)| with(*fate).next().is_some()) {
         preview.tables.push(Table::new(name, title, with(fate).map(Copied::row)));
     }
+
     for Copied { publication: new, .. } in readable().take(DIFFERENCES_MAX) {
         let old = rows::config(step.state, &new.key, &Variant::Formal).unwrap_or_default();
         let title = Sentence::name(&short_name(&new.key));
@@ -317,6 +326,7 @@ pub(super) async fn run(shared: &Shared, caller: &Caller, request: TaskRequest) 
     let mut keys: Vec<ConfigKey> = publications.iter().map(|publication| publication.key.clone()).collect();
     let mut result = TaskResult::default();
     let title = namespaces::title(&caller.member.view(), &keys[0].namespace);
+
     match config::import(shared, caller, publications, policy).await {
         Ok(imported) => {
             let left: BTreeSet<&ConfigKey> = imported.skipped.iter().chain(&imported.failed).collect();
@@ -326,6 +336,7 @@ pub(super) async fn run(shared: &Shared, caller: &Caller, request: TaskRequest) 
                 format!("Configurations written into the namespace {title}: {count}."),
                 format!("已向命名空间 {title} 写入 {count} 个配置。"),
             )));
+
             let row = |key: &ConfigKey| Row::new(short_name(key)).link(CONFIGURATIONS, name_of(key));
             result.tables.push(Table::new("written", Text::new("Written", "已写入"), keys.iter().map(row)));
             if !left.is_empty() {
@@ -342,5 +353,6 @@ pub(super) async fn run(shared: &Shared, caller: &Caller, request: TaskRequest) 
         }
         Err(error) => return Err(error.into()),
     }
+
     Ok(TaskResult { changed: keys.iter().map(|key| name_of(key).into()).collect(), ..result })
 }

@@ -121,6 +121,7 @@ pub(super) fn plan(step: Step<'_>) -> BrowseResult<(Preview, Publication)> {
     let (key, old) = if is_new { (new_key(step)?, Config::default()) } else { formal(step)? };
     let content = if is_new { request.text("content").to_owned() } else { old.content };
     let before = lines(&old.details);
+
     let publication = Publication {
         content,
         details: typed_details(request, old.details),
@@ -130,10 +131,12 @@ pub(super) fn plan(step: Step<'_>) -> BrowseResult<(Preview, Publication)> {
         ..Publication::default()
     };
     config::check_publication(&step.shared.settings.config, &publication)?;
+
     let details = Difference { title: DETAILS.into(), old: before, new: lines(&publication.details) };
     let mut preview = Preview { differences: vec![details], ..Preview::default() };
     let key = &publication.key;
     step.note(&mut preview.token, key, &Variant::Formal);
+
     if is_new {
         let name = short_name(key);
         let namespace = namespaces::title(step.state, &key.namespace);

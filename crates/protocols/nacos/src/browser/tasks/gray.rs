@@ -189,11 +189,13 @@ fn release(
     }
     let beta_addresses = addresses(request.text("addresses"))?;
     let content = request.text("content").to_owned();
+
     let shown = listed(beta_addresses.split(','));
     preview.notices.push(Notice::plain(Sentence::new(
         format!("The clients at {shown} get the gray content."),
         format!("{shown} 上的客户端将收到灰度内容。"),
     )));
+
     if let Some(beta) = beta {
         let lines =
             |addresses: &str| addresses.split(',').flat_map(|one| format!("{}\n", one.trim()).into_bytes()).collect();
@@ -212,6 +214,7 @@ fn release(
         formal,
         &content,
     ));
+
     let details = beta.or(formal).map(|model| model.details.clone()).unwrap_or_default();
     let cas_md5 = beta.map(|beta| beta.md5.clone()).unwrap_or_default();
     Ok(Publication { content, details, beta_addresses, cas_md5, ..blank })

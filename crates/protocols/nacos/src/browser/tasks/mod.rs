@@ -74,16 +74,19 @@ pub(super) fn folder(state: &State, caller: &Caller, collection: &str, folder: &
     let reading = ReadRights::of(state, user);
     let writing = ReadRights::for_writing(state, user);
     let names = |offers: &[(&Task, bool)]| offers.iter().filter(|offer| offer.1).map(|offer| offer.0.name).collect();
+
     let writes_anywhere = writing.pattern_count() > 0;
     let Some((typed, _)) = split_folder(folder).filter(|_| collection != NAMESPACES) else {
         let may_create = writes_anywhere && collection == CONFIGURATIONS;
         let tasks = names(&[(&details::CREATE, may_create), (&namespace::CREATE, is_administrator)]);
         return Folder { tasks, is_read_only: !may_create, notices: Vec::new() };
     };
+
     let id = namespaces::resolve(state, typed);
     let reads = reading.reaches(&id);
     let writes = writing.reaches(&id);
     let exists = namespaces::exists(state, &id);
+
     let tasks = names(&[
         (&details::CREATE, writes),
         (&copy::IMPORT, writes && exists),

@@ -98,6 +98,7 @@ fn plan(step: Step<'_>) -> BrowseResult<(Preview, [String; 3])> {
     let request = step.request;
     let name = request.text("name").trim();
     let description = request.text("description");
+
     let lines = |name: &str, description: &str| {
         let named = [("namespaceId", id.as_str()), ("namespaceName", name), ("namespaceDesc", description)];
         named
@@ -108,6 +109,7 @@ fn plan(step: Step<'_>) -> BrowseResult<(Preview, [String; 3])> {
     };
     let before: Vec<u8> = if request.task == CREATE.name { Vec::new() } else { lines(&old.name, &old.description) };
     let mut preview = Preview { token: before.clone(), ..Preview::default() };
+
     if request.task == DELETE.name {
         let configs = config::count(step.state, &id, None);
         let title = known::full_title(step.state, &id);
@@ -126,6 +128,7 @@ fn plan(step: Step<'_>) -> BrowseResult<(Preview, [String; 3])> {
         if request.task == CREATE.name && !id.is_empty() && known::exists(step.state, &id) {
             return Err(conflict("a namespace has this ID already: choose another one"));
         }
+
         if (name != id && known::exists(step.state, name))
             || known::ids_named(step.state, name).iter().any(|other| *other != id)
         {
@@ -134,9 +137,11 @@ fn plan(step: Step<'_>) -> BrowseResult<(Preview, [String; 3])> {
                 "另一个命名空间的名称或 ID 与此名称相同，容易混淆。",
             )));
         }
+
         let title = Sentence::new("Namespace", "命名空间");
         preview.differences.push(Difference { title, old: before, new: lines(name, description) });
     }
+
     Ok((preview, [id, name.to_owned(), description.to_owned()]))
 }
 

@@ -44,6 +44,7 @@ const TITLE: Text = Text::new("Configurations", "配置");
 pub(super) fn keys(step: Step<'_>, action: Action) -> BrowseResult<Vec<ConfigKey>> {
     let (namespace, group) = step.reachable(action)?;
     let mut keys = BTreeSet::new();
+
     if step.request.names.is_empty() {
         step.authorize_all(action, &namespace, group)?;
         let count = config::count(step.state, &namespace, optional(group));
@@ -53,11 +54,13 @@ pub(super) fn keys(step: Step<'_>, action: Action) -> BrowseResult<Vec<ConfigKey
                 format!("{count} configurations exceed nacos.max_zip_entries = {limit}: select some, or open a group");
             return Err(BrowseError::new(BrowseErrorKind::TooLarge, message));
         }
+
         let mut rows = step.state.prefix(CONFIGS, &ConfigKey::prefix(&namespace, optional(group)));
         while let Some((key, _)) = rows.next() {
             keys.extend(ConfigKey::decode(key));
         }
     }
+
     for name in &step.request.names {
         // The folder has named the namespace, by its ID or by its name.
         let parts = crate::browser::split(name).filter(|_| name.starts_with(&step.request.folder));
@@ -66,6 +69,7 @@ pub(super) fn keys(step: Step<'_>, action: Action) -> BrowseResult<Vec<ConfigKey
         config::admit(step.shared, step.caller, action, &key)?;
         keys.extend(step.state.get(CONFIGS, &key.encode()).map(|_| key));
     }
+
     if keys.is_empty() {
         return Err(invalid("there is no configuration here, or the selected ones have no formal content"));
     }

@@ -50,6 +50,7 @@ pub(crate) fn accounts(source: answers::Accounts, settings: &Settings, findings:
     };
     let max_accounts = settings.auth.max_accounts;
     let max_grants = settings.auth.max_grants;
+
     for answers::Account { username, hash, .. } in source.users {
         let mut roles = bound.remove(&username).unwrap_or_default();
         let administrator = roles.iter_mut().find(|role| *role == ADMINISTRATOR_ROLE);
@@ -62,12 +63,14 @@ pub(crate) fn accounts(source: answers::Accounts, settings: &Settings, findings:
             findings.notes.push(format!("user {username:?} is not copied: the server shows no password hash"));
             continue;
         }
+
         if let Some(role) = administrator.filter(|_| username != ADMINISTRATOR) {
             ALL_DATA_ROLE.clone_into(role);
             let all = Permission { resource: "*".to_owned(), action: "rw".to_owned() };
             accounts.roles.insert(ALL_DATA_ROLE.to_owned(), Role { permissions: vec![all] });
             findings.notes.push(format!("user {username:?} may change all data, but no user and no namespace"));
         }
+
         let checked = check_name("username", &username)
             .and_then(|()| has_room(accounts.users.len() + 1, "max_accounts", max_accounts))
             .and_then(|()| has_room(roles.len(), "max_grants", max_grants))
@@ -76,10 +79,12 @@ pub(crate) fn accounts(source: answers::Accounts, settings: &Settings, findings:
             accounts.users.insert(username, user);
         }
     }
+
     for answers::Account { role, resource, action, .. } in source.permissions {
         if role == ADMINISTRATOR_ROLE {
             continue;
         }
+
         let subject = format!("permission/{role}/{resource}");
         let permission = Permission { resource, action };
         let granted = accounts.roles.get(&role).map_or(0, |role| role.permissions.len());
@@ -89,6 +94,7 @@ pub(crate) fn accounts(source: answers::Accounts, settings: &Settings, findings:
             .and_then(|()| has_room(granted + 1, "max_grants", max_grants))
             .and_then(|()| narrow(&permission.resource, source.version));
         let Some(narrowed) = findings.take(&subject, checked) else { continue };
+
         let Some(resource) = narrowed else {
             findings
                 .notes
@@ -101,12 +107,14 @@ pub(crate) fn accounts(source: answers::Accounts, settings: &Settings, findings:
         if resource.contains(".*") {
             findings.notes.push(format!("{subject:?} may grant less: at the members, a dot matches only a dot"));
         }
+
         let permission = Permission { resource, action: permission.action };
         let permissions = &mut accounts.roles.entry(role).or_default().permissions;
         if !permissions.contains(&permission) {
             permissions.push(permission);
         }
     }
+
     accounts
 }
 

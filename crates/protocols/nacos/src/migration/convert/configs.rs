@@ -83,10 +83,12 @@ pub(crate) fn config(
     let created_milliseconds = valid(source.create_time.parse().ok());
     let modified_milliseconds = valid(source.time_milliseconds());
     let tag = if let Variant::Tag(tag) = variant { tag.clone() } else { String::new() };
+
     if key.data_id.starts_with("cipher-") && source.md5.is_some_and(|stored| stored != md5) {
         let cause = "the server's encryption plugin decrypts it: publish it again with a client that encrypts";
         return Err(Error::Invalid(cause.to_owned()));
     }
+
     let details = Details {
         kind: source.kind.filter(|kind| !kind.is_empty()).unwrap_or_else(|| "text".to_owned()),
         app_name: source.app_name.unwrap_or_default(),
@@ -101,6 +103,7 @@ pub(crate) fn config(
         user: source.src_user.or(source.create_user).unwrap_or_default(),
         address: source.src_ip.or(source.create_ip).unwrap_or_default(),
     };
+
     let publication = Publication {
         key: key.clone(),
         content: source.content,
@@ -110,6 +113,7 @@ pub(crate) fn config(
         ..Publication::default()
     };
     check_publication(&ConfigSettings { max_content_bytes: usize::MAX, ..*settings }, &publication)?;
+
     let Publication { content, details, beta_addresses, .. } = publication;
     Ok(Config {
         content,

@@ -47,10 +47,12 @@ pub(crate) fn service(
     let limit = settings.naming.metadata_bytes;
     check_service(name)?;
     names::check_metadata(&metadata, limit)?;
+
     let disabled = instances.iter().filter(|instance| instance.ephemeral && !instance.enabled).count();
     if disabled > 0 {
         findings.notes.push(format!("service {shown:?}: disabled ephemeral instances: {disabled}. Disable them again"));
     }
+
     let mut registrations = Vec::new();
     for source in instances {
         let subject = instance_subject(name, &source.ip, source.port.into());
@@ -66,6 +68,7 @@ pub(crate) fn service(
             registrations.push(Action::from(Register { service, instance, timeouts: None, client }));
         }
     }
+
     let persistent = ephemeral.map_or(!registrations.is_empty(), |ephemeral| !ephemeral);
     if !["", "none"].contains(&selector.kind.as_str()) {
         findings.notes.push(format!("service {shown:?}: its selector is not copied"));
@@ -76,10 +79,12 @@ pub(crate) fn service(
         }
         return Ok(Vec::new());
     }
+
     let service = name.clone();
     let client = CLIENT.to_owned();
     let selector = String::new();
     let mut actions = vec![CreateService { service, persistent, protect_threshold, metadata, selector, client }.into()];
+
     for (cluster_name, source) in cluster_map {
         names::cluster_name(&cluster_name)?;
         names::check_metadata(&source.metadata, limit)?;
@@ -87,6 +92,7 @@ pub(crate) fn service(
         actions
             .push(SetCluster { service: name.clone(), name: cluster_name, cluster, client: CLIENT.to_owned() }.into());
     }
+
     actions.extend(registrations);
     Ok(actions)
 }

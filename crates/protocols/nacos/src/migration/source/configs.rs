@@ -237,6 +237,7 @@ impl Source {
             ("src_user", &config.author.user),
         ];
         texts.retain(|(_, text)| !text.is_empty());
+
         let form = about(Api::V1, key, &texts);
         let header = (!cas_md5.is_empty()).then_some(("casMd5", cas_md5));
         let answer =

@@ -83,6 +83,7 @@ impl Source {
                 let is_whole = count == 0 && page.items.len() == page.total;
                 count += page.items.len();
                 items.extend(page.items);
+
                 let is_steady = *total.get_or_insert(page.total) == page.total;
                 if is_whole || (is_steady && items.len() == page.total) || (!is_exact && count >= page.total) {
                     return Ok(items);
@@ -92,6 +93,7 @@ impl Source {
                 }
             }
         }
+
         Err(Failure::Broken(format!("{path}: the list changed during each of {LIST_ATTEMPTS} reads: pause changes")))
     }
 

@@ -75,6 +75,7 @@ impl Source {
         let apart = [namespace, ("groupName", name.group.as_str()), ("serviceName", name.name.as_str())];
         let joined = [namespace, ("groupName", name.group.as_str()), ("serviceName", grouped.as_str())];
         let mut instances: Vec<Instance> = Vec::new();
+
         if self.api == Api::V3 {
             let service: Service = self.read("/v3/admin/ns/service", &apart).await?;
             for cluster in service.cluster_map.keys() {
@@ -83,11 +84,13 @@ impl Source {
             }
             return Ok((service, instances));
         }
+
         let answer = self.client.get("/v1/ns/catalog/service", &joined).await?;
         if answer.is_absent() {
             // `rnacos` has only the routes of clients.
             return Ok((self.read("/v1/ns/service", &joined).await?, self.hosts(name).await?));
         }
+
         let CatalogService { mut service, clusters } = answer.json()?;
         for cluster in clusters {
             let page = [("clusterName", cluster.name.as_str()), ("pageNo", "1"), ("pageSize", INSTANCE_PAGE)];
@@ -100,6 +103,7 @@ impl Source {
             instances.extend(page.items);
             service.cluster_map.insert(cluster.name.clone(), cluster);
         }
+
         if instances.is_empty() {
             // Only v2 tells the kind of an empty service. Nacos 1 has neither v2 nor kinds.
             let answer = self.client.get("/v2/ns/service", &apart).await?;
@@ -173,6 +177,7 @@ impl Source {
         let grouped = grouped_name(service);
         let port = address.port.to_string();
         let shown_weight = weight.to_string();
+
         let (method, path, name, value) = match verb {
             Verb::Register => (Method::POST, "/v1/ns/instance", "metadata", json!(metadata)),
             Verb::Deregister => (Method::DELETE, "/v1/ns/instance", "metadata", json!({})),
@@ -187,6 +192,7 @@ impl Source {
                 (Method::PUT, "/v1/ns/instance/beat", "beat", beat)
             }
         };
+
         let value = value.to_string();
         let parameters = [
             ("namespaceId", service.namespace.as_str()),

@@ -151,6 +151,7 @@ async fn add(
         }
         refusal.get_or_insert(error);
     };
+
     let mut admitted = Vec::with_capacity(listens.len());
     let mut is_known = true;
     for listen in listens {
@@ -168,8 +169,10 @@ async fn add(
         }
         tokio::task::coop::consume_budget().await;
     }
+
     // If the member had the client's contents earlier, each difference is a newer change.
     let is_confirmed = is_known || catch_up(shared).await;
+
     let mut added = Vec::with_capacity(admitted.len());
     let mut differs = false;
     let mut over_limit = None;
@@ -186,6 +189,7 @@ async fn add(
         }
         tokio::task::coop::consume_budget().await;
     }
+
     // The response is then a success, which names no limit.
     if let Some(key) = over_limit.filter(|_| !added.is_empty()) {
         caller.member.note_limit(key);
@@ -217,11 +221,13 @@ fn add_one(
     if matches!(&owner.channel, Channel::Session(session) if session.is_closed()) {
         return Err(Error::Unregistered("the connection is closed: connect again".to_owned()));
     }
+
     let count = listeners.count_of(owner.id);
     let is_new = listeners.standing(owner.id, key).is_none();
     if is_new && count >= shared.settings.config.max_listeners {
         return Err(too_many(shared));
     }
+
     let bytes = ENTRY_BYTES + 2 * tenant.len() + key.group.len() + key.data_id.len();
     let charge = match &owner.channel {
         Channel::Poll(_) => caller.member.share().try_reserve(bytes)?,
@@ -229,6 +235,7 @@ fn add_one(
         // The replaced listener frees its memory.
         Channel::Session(session) => session.watch_share.charge(bytes),
     };
+
     let standing = listen.standing(&shared.member.view(), &owner.audience, is_confirmed);
     let entry = Entry {
         owner: Arc::clone(owner),
@@ -311,6 +318,7 @@ async fn notify(shared: &Shared, key: &ConfigKey, is_confirmed: bool) {
         listeners.compare(&shared.member.view(), key, is_confirmed)
     };
     shared.configs.pushes.fetch_add(due.len() as u64, Ordering::Relaxed);
+
     let subject = key.subject();
     let mut pushes = BTreeMap::<String, Push>::new();
     for (owner, tenant) in due {

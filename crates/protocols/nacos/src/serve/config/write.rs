@@ -102,6 +102,7 @@ pub(crate) async fn import(
         }
         keys.push(key);
     }
+
     let batches = batches(writes, shared.member.limits().request_bytes.saturating_sub(FRAME_BYTES));
     if policy == Policy::Abort && batches.len() > 1 {
         let exists = |key: &ConfigKey| view.get(CONFIGS, &key.encode()).is_some();
@@ -111,6 +112,7 @@ pub(crate) async fn import(
         }
     }
     drop(view);
+
     let mut imported = Imported::default();
     let mut keys = keys.into_iter();
     let mut batches = VecDeque::from(batches);
@@ -132,6 +134,7 @@ pub(crate) async fn import(
                 )));
             }
         };
+
         let is_done = outcome.verdict() == Verdict::Done;
         for (index, key) in (0..count).zip(&mut keys) {
             match (is_done, outcome.existing.binary_search(&index).is_ok()) {
@@ -144,6 +147,7 @@ pub(crate) async fn import(
             break;
         }
     }
+
     imported.skipped.extend(keys);
     Ok(imported)
 }

@@ -148,17 +148,20 @@ impl Registration {
                 info!(client = %transport.peer, "gRPC set-up refused: {}", status.message());
             }
         })?;
+
         if setup.ability_table.is_some() {
             // It is the first message, so the channel has room.
             let message = unary::encode(&Payload::new("SetupAckRequest", SETUP_ACKNOWLEDGEMENT))?;
             let _ = output.try_send(Frame::data(message).into());
         }
+
         let session = Arc::new(Session::new(&transport, setup, &client_ip));
         transport.shared.sessions.lock().insert(session.id, Arc::clone(&session));
         self.session = Some(Arc::clone(&session));
         if !advance(&transport, |stage| matches!(stage, Stage::Opening), Stage::Open(Arc::clone(&session))) {
             session.close(CLOSED_BY_CLIENT);
         }
+
         reader.set_limit(("nacos.max_request_bytes", transport.shared.settings.listener.max_request_bytes));
         let stream = Stream { transport: &transport, session: &session, output, sent: Notify::new() };
         let cause = tokio::select! {
@@ -169,6 +172,7 @@ impl Registration {
             cause = stream.send_pushes() => cause,
             cause = stream.detect_silence() => cause,
         };
+
         session.close(cause);
         // Java's client moves for the reset, and again for the end of the stream. Its second move would end its instances.
         if cause == STOPPING && !session.client_version.starts_with("Nacos-Java-Client") {
@@ -236,6 +240,7 @@ impl Stream<'_> {
                 Ok(_) => Box::pin(reader.charged_message(self.transport)).await,
                 Err(status) => Err(status),
             };
+
             let (message, _reserved) = match read {
                 Ok(read) => read,
                 Err(status) if status.code() == Code::Cancelled => return CLOSED_BY_CLIENT,
@@ -243,8 +248,10 @@ impl Stream<'_> {
             };
             let payload = Payload::read(message, shared.settings.connection.max_setup_bytes);
             let Ok(Payload { body, .. }) = payload else { return INVALID };
+
             let now = Instant::now();
             self.session.note_activity(now);
+
             // A refused push stays under way, and is repeated after its timeout.
             let response = serde_json::from_slice(&body.value).ok().filter(Acknowledgement::is_success);
             let attempt = response.and_then(|response| self.session.queue().acknowledge(response.request_id, now));
@@ -255,6 +262,7 @@ impl Stream<'_> {
                 }
                 self.session.pushed.notify_one();
             }
+
             tokio::task::coop::consume_budget().await;
         }
     }
@@ -272,6 +280,7 @@ impl Stream<'_> {
                 }
                 continue;
             }
+
             let has_ready = session.queue().has_ready(settings.pushes_in_flight);
             if has_ready {
                 if let Err(cause) = Box::pin(self.send_next()).await {
@@ -279,6 +288,7 @@ impl Stream<'_> {
                 }
                 continue;
             }
+
             let deadline = session.queue().deadline(settings.push_timeout);
             let pushed = session.pushed.notified();
             match deadline {
@@ -294,20 +304,24 @@ impl Stream<'_> {
         let patience = settings.push_timeout.saturating_mul(u32::try_from(settings.push_attempts).unwrap_or(u32::MAX));
         let room = timeout(patience, self.output.reserve()).await.map_err(|_| UNACKNOWLEDGED)?;
         let room = room.map_err(|_| CLOSED_BY_CLIENT)?;
+
         let next = self.session.queue().take();
         let Some((key, make)) = next else { return Ok(()) };
         let Some((push, reserved)) = self.charged_push(&make).await else {
             self.session.queue().finish(&key);
             return Ok(());
         };
+
         let request_id = self.session.queue().begin(key, &push, Instant::now());
         let payload = push.payload(request_id);
         self.sent.notify_waiters();
+
         let Some(loan) = push.list else {
             let message = unary::encode(&payload).map_err(|_| FAILED)?;
             room.send(Frame::data(if reserved.is_some() { with_guard(message, reserved) } else { message }).into());
             return Ok(());
         };
+
         let pieces = Pieces::new(payload.around_hosts(loan.bytes).ok_or(FAILED)?, loan, &self.transport.account);
         let (writing, written) = oneshot::channel();
         let session = Arc::clone(self.session);

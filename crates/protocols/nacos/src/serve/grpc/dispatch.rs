@@ -127,14 +127,17 @@ async fn answer(
         error.note_limit(&transport.member);
         wire::error_response(&error).into()
     });
+
     if let Some(loan) = list {
         let around =
             payload.around_hosts(loan.bytes).ok_or_else(|| Status::resource_exhausted("the answer is too large"))?;
         return Ok(unary::Response::Http(in_pieces(Pieces::new(around, loan, &transport.account))));
     }
+
     if payload.is_refusal() {
         transport.member.count_refusal();
     }
+
     let message = unary::encode(&payload)?;
     if message.len() <= SMALL_BYTES {
         return Ok(unary::Response::Message(message));
@@ -148,16 +151,19 @@ async fn dispatch(transport: &Transport, request: Payload, reserved: &mut Option
     let shared = &transport.shared;
     let started = Instant::now();
     let Payload { metadata, body } = request;
+
     if metadata.type_name == SERVER_CHECK {
         let checked = Box::pin(check_server(transport)).await;
         shared.counters.grpc_request(SERVER_CHECK, started.elapsed());
         return checked.map(Answer::from);
     }
+
     let session = session_of(transport).await?;
     session.note_activity(started);
     let known = REQUEST_TYPES.iter().find(|(name, ..)| *name == metadata.type_name);
     let &(type_name, subject, repeat) = known.ok_or_else(|| unknown(&metadata.type_name))?;
     let values = charge_values(transport, &body.value)?;
+
     let caller = Caller {
         address: metadata.client_ip.parse().unwrap_or(session.address),
         user: None,
@@ -171,6 +177,7 @@ async fn dispatch(transport: &Transport, request: Payload, reserved: &mut Option
         call.caller.user = user_of(&call).await;
         transport.member.note_user(call.caller.user.as_deref());
     }
+
     let mut answered = run(&call, subject).await;
     let bytes = answered.as_ref().map_or(0, |answer| answer.payload.body.value.len());
     if bytes > SMALL_BYTES && repeat == Repeat::Allowed {
@@ -183,6 +190,7 @@ async fn dispatch(transport: &Transport, request: Payload, reserved: &mut Option
             answered = run(&call, subject).await;
         }
     }
+
     if repeat == Repeat::Allowed {
         transport.member.note_local_read(started, || node::Operation::new(type_name));
     }

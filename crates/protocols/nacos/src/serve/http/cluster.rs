@@ -153,6 +153,7 @@ fn loader_data(call: &Call, data: &Value) -> Response {
 async fn load(call: &Call) -> Response {
     let mut loads = balance::loads(&call.shared).await;
     loads.sort_by(|one, other| one.address.cmp(&other.address));
+
     let detail = loads.iter().map(|load| {
         let metric = json!({
             "conCount": load.clients().to_string(),
@@ -162,6 +163,7 @@ async fn load(call: &Call) -> Response {
         });
         json!({"address": load.address, "metric": metric})
     });
+
     let members = serving(&call.shared.member.status()).count().max(1);
     let counts = || loads.iter().map(Load::clients);
     let total: usize = counts().sum();

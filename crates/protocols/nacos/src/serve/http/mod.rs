@@ -107,12 +107,14 @@ impl Call {
         if let Some(tag) = self.header(TAG_LABEL).map(str::to_owned) {
             self.caller.labels = Arc::new([(TAG_LABEL.to_owned(), tag)].into());
         }
+
         // A stale token must not stop a probe or a login.
         if area == Area::Console
             || (area == Area::Auth && (self.path.ends_with("/login") || self.path.ends_with("/admin")))
         {
             return Ok(());
         }
+
         let token = self.header("authorization").filter(|value| value.starts_with("Bearer "));
         let token = token.or_else(|| self.header("accesstoken")).or_else(|| self.parameters.get("accessToken"));
         // In the calls on accounts, these parameters name the account that changes.
@@ -122,6 +124,7 @@ impl Call {
             self.header("authorization").filter(|_| area == Area::Prometheus).and_then(prometheus::basic_credentials);
         let (username, password) =
             basic.as_ref().map_or((username, password), |(name, password)| (Some(name), Some(password)));
+
         let user = authenticate(&self.shared, &self.caller, Credentials { token, username, password }).await?;
         self.caller.member.note_user(user.as_deref());
         self.caller.user = user;
@@ -180,6 +183,7 @@ pub(crate) async fn serve(
             format!("all paths begin with {start}: set the client's context path to it, or change nacos.context_path");
         return response::spring_error(StatusCode::NOT_FOUND, uri.path(), &message);
     };
+
     let version = match path.get(..4) {
         Some("/v2/") => Version::V2,
         Some("/v3/") => Version::V3,
@@ -189,6 +193,7 @@ pub(crate) async fn serve(
     let method = if is_head { Method::GET } else { method };
     let parameters = Parameters::default();
     let mut call = Call { shared, caller, method, path, version, headers, parameters, body: Bytes::new(), account };
+
     let reply = read_and_route(&mut call, uri.query().unwrap_or_default(), body).await;
     let response = reply.unwrap_or_else(|refusal| {
         if let Some(key) = refusal.limit {

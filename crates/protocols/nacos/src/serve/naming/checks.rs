@@ -51,8 +51,10 @@ async fn run_rounds(shared: &Arc<Shared>, is_healthy: bool) {
     let late = &shared.naming.late_checks.0[usize::from(is_healthy)];
     let mut streaks = Streaks::new();
     let mut empty_at = None;
+
     loop {
         tokio::time::sleep(settings.check_interval).await;
+
         let view = shared.member.view();
         let status = shared.member.status();
         let revision = view.revision();
@@ -64,6 +66,7 @@ async fn run_rounds(shared: &Arc<Shared>, is_healthy: bool) {
             late.store(0, Ordering::Relaxed);
             continue;
         }
+
         let among = members.clone();
         let Ok(targets) = tokio::task::spawn_blocking(move || targets(&view, is_healthy, &status.name, &among)).await
         else {
@@ -145,20 +148,24 @@ async fn check(shared: &Shared, target: &Target, streak: usize) -> usize {
     let is_http = target.cluster.check() == CheckKind::Http;
     let (kind, counter) = if is_http { ("HTTP", &naming.http_checks) } else { ("TCP", &naming.tcp_checks) };
     counter.fetch_add(1, Ordering::Relaxed);
+
     let (healthy, evidence) = match probe(&target.address, &target.cluster, settings.check_timeout).await {
         Some(Ok(evidence)) => (true, evidence),
         Some(Err(evidence)) => (false, evidence),
         None => return 0,
     };
+
     let streak = if healthy == target.is_healthy { 0 } else { streak + 1 };
     if streak < settings.check_times {
         return streak;
     }
+
     // An operator may have changed the check during the round.
     let row = registry::service(&shared.member.view(), &target.service);
     if row.and_then(|mut row| row.clusters.remove(&target.address.cluster)).unwrap_or_default() != *target.cluster {
         return 0;
     }
+
     let outcome = if healthy { "passed" } else { "failed" };
     let cause = format!("{streak} {kind} checks in a row {outcome} on member {}", shared.member.status().name);
     let service = target.service.clone();

@@ -328,9 +328,11 @@ impl Reporter {
         if is_initializing {
             self.sync("FINISH_FUZZY_WATCH_INIT_NOTIFY", &[], 0, 0).await?;
         }
+
         loop {
             self.changed.woken.notified().await;
             tokio::time::sleep(self.delay).await;
+
             // The view is taken afterwards, so it shows these changes.
             let changed = lock(&self.changed.services).replace(BTreeSet::new());
             let view = auth::until_readable(&self.session.member, self.user.as_deref(), self.pattern.resource()).await;
@@ -342,6 +344,7 @@ impl Reporter {
             };
             difference = scan(next).await?;
             self.memory.resize(WATCH_BYTES + 3 * self.text.len() + difference.bytes());
+
             self.notify(&difference.deleted, DELETED).await?;
             self.notify(&difference.added, ADDED).await?;
         }

@@ -68,12 +68,14 @@ pub(crate) async fn beat(
 ) -> Result<Option<u64>, Error> {
     authorize(shared, caller, Action::Write, service)?;
     require_leader(caller).await?;
+
     let mut beat = registry::beat(&caller.member.view(), service, address);
     if matches!(beat, Beat::Unknown) {
         // The instance may have registered at another member a moment ago.
         let view = newest_view(caller).await;
         beat = registry::beat(&view, service, address);
     }
+
     if let Beat::Touch(lease, interval) = beat {
         caller.member.touch(lease);
         let hold_milliseconds = registry::hold_milliseconds(&caller.member, shared.settings.naming.limits());
@@ -81,6 +83,7 @@ pub(crate) async fn beat(
             return Ok(Some(interval));
         }
     }
+
     match beat {
         Beat::Touch(_, interval) | Beat::Revive(interval) => {
             let revive = Revive { service: service.clone(), address: address.clone() };
@@ -93,6 +96,7 @@ pub(crate) async fn beat(
         Beat::Held => return Ok(Some(Intervals::of(&Metadata::new()).beat_milliseconds)),
         Beat::Unknown => {}
     }
+
     let Some(instance) = instance else { return Ok(None) };
     let interval = Intervals::of(&instance.metadata).beat_milliseconds;
     register(shared, caller, service, instance, true).await?;
@@ -152,6 +156,7 @@ pub(crate) async fn update_metadata(
     authorize(shared, caller, Action::Write, service)?;
     let limit = shared.settings.naming.metadata_bytes;
     names::check_metadata(&metadata, limit)?;
+
     let addresses = or_all(caller, service, addresses).await;
     let view = caller.member.view();
     let change_limit = caller.member.limits().change_bytes;
@@ -161,6 +166,7 @@ pub(crate) async fn update_metadata(
             "the metadata of all instances have {bytes} bytes, the limit is limits.change_bytes = {change_limit}: name fewer instances"
         )).by_limit("limits.change_bytes"));
     }
+
     // Without this check, repeated additions would grow an instance without a limit.
     for listed in addresses.iter().filter_map(|address| registry::instance(&view, service, address)) {
         let mut merged = listed.instance.metadata;

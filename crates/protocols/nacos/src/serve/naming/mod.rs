@@ -134,6 +134,7 @@ fn refused(service: &ServiceName, refusal: Refusal) -> Error {
         Error::OverLimit(format!("cannot register in {name}: too many {what}: the limit is {key} = {limit}"))
             .by_limit(key)
     };
+
     match refusal {
         Refusal::WrongKind { persistent } => {
             let (has, asked) = if persistent { ("persistent", "ephemeral") } else { ("ephemeral", "persistent") };

@@ -142,11 +142,13 @@ async fn replace(shared: &Shared, caller: &Caller, session: &Arc<Session>, publi
     let publishers = &shared.naming.publishers;
     let service = publish.service.clone();
     let count = publish.instances.len();
+
     let publisher = publishers.get_or_add(session)?;
     let _publishing = publisher.publishing.read().await;
     if session.is_closed() {
         return Err(connection_closed());
     }
+
     // Before the first wait, because the call is dropped when its client gives up.
     lock(&publisher.standing).begin(&service, settings.instances_per_connection);
     // A publication would grant an expired lease anew, and hide that the other instances of the client are gone.
@@ -154,6 +156,7 @@ async fn replace(shared: &Shared, caller: &Caller, session: &Arc<Session>, publi
         session.close(EXPIRED);
         return Err(connection_closed());
     }
+
     let ttl_milliseconds = u64::try_from(settings.session_timeout.as_millis()).unwrap_or(u64::MAX);
     let publish = Publish { session: publisher.id.0, ttl_milliseconds, client: describe(caller), ..publish };
     let done = submit(shared, caller, &service, publish).await;
@@ -164,6 +167,7 @@ async fn replace(shared: &Shared, caller: &Caller, session: &Arc<Session>, publi
     if registry::has_session(&done.view, publisher.id) {
         publisher.is_granted.store(true, Ordering::Release);
     }
+
     if count == 1
         && let [replaced] = &done.affected[..]
         && publishers.replacements.allows(Instant::now())
@@ -183,11 +187,13 @@ pub(super) async fn renew_leases(shared: &Arc<Shared>) {
     let own = &shared.naming.publishers;
     loop {
         tokio::time::sleep(shared.settings.naming.session_timeout / RENEWALS).await;
+
         // The flags are read before the view, so that the view is not older than a grant.
         let publishers: Vec<(bool, Arc<Publisher>)> = lock(&own.connections)
             .values()
             .map(|publisher| (publisher.is_granted.load(Ordering::Acquire), Arc::clone(publisher)))
             .collect();
+
         let view = shared.member.view();
         let has_leader = shared.member.status().leader.is_some();
         for (is_granted, publisher) in publishers {
@@ -196,6 +202,7 @@ pub(super) async fn renew_leases(shared: &Arc<Shared>) {
             } else if is_granted {
                 publisher.session.close(EXPIRED);
             }
+
             let step = lock(&publisher.standing).renew(has_leader, publisher.publishing.try_write().is_err());
             match step {
                 Step::Keep => {}
@@ -203,6 +210,7 @@ pub(super) async fn renew_leases(shared: &Arc<Shared>) {
                 Step::Close => publisher.session.close(FAILED),
             }
         }
+
         if own.has_unknown_changes.swap(false, Ordering::AcqRel) {
             tokio::spawn(find_superseded(Arc::clone(shared)));
         }
@@ -214,12 +222,15 @@ pub(super) async fn report_silence(shared: &Shared) {
     let member = &shared.member;
     let settings = &shared.settings.naming;
     let ttl_milliseconds = u64::try_from(settings.session_timeout.as_millis()).unwrap_or(u64::MAX);
+
     loop {
         tokio::time::sleep(shared.settings.connection.keepalive_interval / ROUNDS).await;
+
         let publishers: Vec<Arc<Publisher>> = lock(&shared.naming.publishers.connections).values().cloned().collect();
         let view = member.view();
         let hold_milliseconds = registry::hold_milliseconds(member, settings.limits());
         let can_commit = member.status().can_commit;
+
         let mut reports = Vec::new();
         for publisher in publishers {
             let finding = match hold_milliseconds {
@@ -229,6 +240,7 @@ pub(super) async fn report_silence(shared: &Shared) {
             if finding == Finding::Quiet {
                 publisher.session.detect();
             }
+
             let id = publisher.id;
             let is_silent = finding == Finding::Silent;
             let is_news = is_silent == registry::is_prompt(&view, Clients::Sessions, id.lease(), hold_milliseconds);
@@ -238,6 +250,7 @@ pub(super) async fn report_silence(shared: &Shared) {
             }
         }
         drop(view);
+
         for report in reports {
             // The next round repeats a report that failed.
             let _ = report.await;

@@ -139,12 +139,14 @@ pub(super) async fn run(shared: &Arc<Shared>) {
     let mailbox = shared.member.mailbox().without_large_values();
     let subscriptions = &shared.naming.subscriptions;
     registry::watch_all(&mailbox);
+
     let mut repetitions = tokio::time::interval(CLOCK_SKEW);
     repetitions.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut rechecks = tokio::time::interval(auth::RECHECK);
     rechecks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut withheld = BTreeSet::<ServiceName>::new();
     let mut pauses = BTreeMap::new();
+
     loop {
         tokio::select! {
             delivery = mailbox.recv() => note(shared, &mailbox, delivery),
@@ -156,6 +158,7 @@ pub(super) async fn run(shared: &Arc<Shared>) {
                 }
             }
         }
+
         let mut delay = pin!(sleep(shared.settings.naming.push_delay));
         loop {
             tokio::select! {
@@ -165,10 +168,12 @@ pub(super) async fn run(shared: &Arc<Shared>) {
             }
             tokio::task::yield_now().await;
         }
+
         let now = Instant::now();
         pauses.retain(|_, end| *end > now);
         let due = subscriptions.take_due(|service| pauses.contains_key(service));
         sleep(CLOCK_STEP).await;
+
         for (service, mut subscriptions) in due {
             if drop_forbidden(shared, &service, &mut subscriptions) {
                 withheld.insert(service.clone());
@@ -222,6 +227,7 @@ fn drop_forbidden(shared: &Shared, service: &ServiceName, subscriptions: &mut Ve
 async fn push_service(shared: &Shared, service: &ServiceName, subscriptions: &[Arc<Subscription>]) -> usize {
     let mut editions = BTreeMap::new();
     let mut bytes = 0;
+
     for subscription in subscriptions {
         let clusters = subscription.clusters.as_str();
         if !editions.contains_key(clusters) {
@@ -238,6 +244,7 @@ async fn push_service(shared: &Shared, service: &ServiceName, subscriptions: &[A
                 draft: Mutex::new(draft),
             })
         });
+
         if lock(&subscription.told).offer(edition.time, edition.content) {
             *lock(&subscription.pending) = Some(Arc::clone(edition));
             queue(shared, subscription);

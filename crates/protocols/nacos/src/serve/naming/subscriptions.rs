@@ -126,6 +126,7 @@ impl Subscriptions {
         if session.is_closed() {
             return Err(connection_closed());
         }
+
         let key = (session.id, clusters.to_owned());
         if let Some(known) = index.services.get(service).and_then(|subscriptions| subscriptions.get(&key)) {
             *lock(&known.user) = user;
@@ -148,6 +149,7 @@ impl Subscriptions {
             index.services.entry(service.clone()).or_default().insert(key, Arc::new(subscription));
             index.connections.entry(session.id).or_default().insert((service.clone(), clusters.to_owned()));
         }
+
         index.due.entry(service.clone()).or_insert(false);
         self.added.notify_one();
         Ok(())

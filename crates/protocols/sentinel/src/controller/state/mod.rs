@@ -165,6 +165,7 @@ impl Controller {
         if topology.id != self.topology.id || topology.version <= self.topology.version {
             return;
         }
+
         let old = &self.topology;
         let is_switch = old.master.address != topology.master.address;
         if is_switch || old.failover != topology.failover || old.mode != topology.mode {
@@ -172,6 +173,7 @@ impl Controller {
             self.stage = Stage { turn: self.turn, began: self.now, began_without_master, ..Stage::default() };
             self.alerted_at = self.now;
         }
+
         if is_switch {
             self.health.forget();
             self.quorum.forget();
@@ -187,6 +189,7 @@ impl Controller {
                 observed.progress = lag::Progress { goal: None, is_lagging: Some(true) };
             }
         }
+
         self.topology = topology;
     }
 

@@ -60,6 +60,7 @@ impl Controller {
                 wake_at = wake_at.min(time);
             }
         };
+
         for ((address, observed), interval) in self.servers.iter_mut().zip(intervals) {
             let regular = observed.replied_at + interval;
             let due = observed.due.map_or(regular, |due| due.min(regular));
@@ -71,12 +72,14 @@ impl Controller {
             } else if observed.is_idle() {
                 wake(due);
             }
+
             if let Some(since) = observed.silent_since {
                 for limit in [options.suspect_after(), options.answer_wait(), options.down_after] {
                     wake(since.saturating_add(limit));
                 }
             }
         }
+
         wake(self.leadership.retry_at());
         wake(self.sentinels.absent_at(self.topology.mode()).unwrap_or_default());
         wake_at
@@ -90,17 +93,20 @@ impl Controller {
         if is_recent && info.is_some() && replica.is_some() && self.is_catching_up() {
             return CATCH_UP_INTERVAL;
         }
+
         let is_suspected = |address: &Address| {
             let has_failed = self.observed(address).is_some_and(|observed| observed.connection.is_none());
             let silence = self.silence(address);
             (has_failed || silence >= self.options.suspect_after()) && !silence.is_zero() && silence < FAST_FOR
         };
+
         // A former master that returns takes writes until it is repointed.
         let is_awaited = replica.is_some_and(|replica| replica.needs_repoint);
         let is_urgent = self.now < self.alerted_at + RESTART_TIME;
         if is_awaited && is_urgent && info.is_none_or(|info| info.is_loading) {
             return RESTART_INTERVAL;
         }
+
         let is_troubled = self.health.fault().is_some() || self.topology.failover.is_some() || is_awaited;
         let is_failing = replica.is_some_and(|replica| !replica.is_down) && is_suspected(address);
         // A replica copies a restarted master as soon as both have loaded their data, however long that takes.

@@ -104,6 +104,7 @@ impl Mirror {
     pub(super) fn part(&self, cursor: &Cursor) -> anyhow::Result<Part> {
         let table = SPECS[cursor.table].id;
         let from = &cursor.from[..];
+
         let mut batch = Batch::new(PROTOCOL);
         let mut rows = 0;
         let mut to = None;
@@ -119,10 +120,12 @@ impl Mirror {
             batch.row(table, &row.key, &row.value, row.numbers);
             rows += 1;
         }
+
         batch.only(table, from, to.as_deref());
         if table == SESSIONS {
             batch.only_leases(session_of(from), to.as_deref().and_then(session_of));
         }
+
         let next = match to {
             Some(from) => Some(Cursor { table: cursor.table, from }),
             None => (cursor.table + 1 < SPECS.len()).then(|| Cursor { table: cursor.table + 1, from: Vec::new() }),
@@ -192,6 +195,7 @@ impl Mirror {
             let was_there = if now.count > 0 { !self.keys.insert(key) } else { self.keys.remove(&key) };
             let before = if was_there { usage_of(*bytes_before) } else { Usage::default() };
             let more = Usage { count: now.count - before.count, bytes: now.bytes - before.bytes };
+
             if let Some((parent, _)) = path::split(path).filter(|_| more.count != 0) {
                 let count = self.children.entry(parent.to_owned()).or_default();
                 *count = if more.count > 0 { *count + 1 } else { *count - 1 };
@@ -199,6 +203,7 @@ impl Mirror {
                     self.children.remove(parent);
                 }
             }
+
             for subject in std::iter::once(path.as_str()).chain(path::ancestors(path)) {
                 if let Some(usage) = self.usages.get_mut(subject) {
                     *usage = usage.plus(more);
@@ -206,6 +211,7 @@ impl Mirror {
                 }
             }
         }
+
         for (path, subject) in changed.keys().filter_map(|path| Some((path, quota::limited_at(path)?))) {
             match self.node(path).map(|_| self.count_usage(subject)) {
                 Some(usage) => self.usages.insert(subject.to_owned(), usage),

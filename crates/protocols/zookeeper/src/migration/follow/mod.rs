@@ -140,6 +140,7 @@ impl Follower {
             if self.pass.is_none() && is_stopped {
                 return self.end().await;
             }
+
             if self.pass.is_none() || !events.is_empty() {
                 ensure!(events.recv_many(&mut waiting, EVENTS_AT_A_TIME).await > 0, "the connection's thread ended");
             }
@@ -151,8 +152,10 @@ impl Follower {
                 }
                 self.take(event)?;
             }
+
             self.place_changes().await?;
             self.place_part(is_stopped).await?;
+
             let is_passing = self.pass.is_some();
             if let Some(line) = self.mirror.as_ref().and_then(|mirror| self.progress.line(mirror.replay(), is_passing))
             {

@@ -39,6 +39,7 @@ pub(crate) async fn check_source(finished: &ImportStatus) -> Result<String, Stri
                 finished.revision
             ));
         }
+
         let mut asked = JoinSet::new();
         for address in addresses.split_terminator(',').map(str::to_owned) {
             asked.spawn(timeout(CONNECT_TIMEOUT, async { node::connect(&address).await.ok().map(|_| address) }));
@@ -47,6 +48,7 @@ pub(crate) async fn check_source(finished: &ImportStatus) -> Result<String, Stri
             return Err(format!("the ZooKeeper server at {address} runs again"));
         }
     }
+
     Ok(format!(
         "note: the data are those of --finish, at zxid {:#x}. If the servers were started since, their newer writes are missing",
         finished.revision

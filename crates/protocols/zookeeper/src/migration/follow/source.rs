@@ -85,6 +85,7 @@ impl Source {
         if self.servers.is_empty() {
             return self.tell(Event::Stopped);
         }
+
         let addresses: Vec<String> = self.servers.iter().map(|server| server.quorum.clone()).collect();
         let mut is_told = false;
         loop {
@@ -101,12 +102,14 @@ impl Source {
                 }
                 Err(error) => error,
             };
+
             if self.known.is_none() || !matches!(error, DataError::NoLeader(_) | DataError::Leader { .. }) {
                 return self.tell(Event::Failed(error.to_string()));
             }
             if self.may_stop && !addresses.iter().any(|address| self.is_running(address)) {
                 return self.tell(Event::Stopped);
             }
+
             if !std::mem::replace(&mut is_told, true) {
                 self.tell(Event::Lost(match error {
                     DataError::Leader { address, problem } => format!("the leader at {address} is lost: {problem}"),

@@ -21,17 +21,20 @@ impl Client {
             waiting.state = Stage::Read(query.clone());
             return self.queue.put_back(waiting);
         }
+
         self.finish(&mut waiting);
         if let (Stage::Decided { opcode, pending, audit, .. }, Answer::Decided(decided)) = (&mut waiting.state, &answer)
         {
             crate::serve::audit::end(std::mem::take(audit), self, *opcode, pending.operation(), decided);
         }
+
         let QueuedRequest { xid, weight, state, .. } = waiting;
         match (state, answer) {
             (Stage::Decided { opcode, namespace, .. }, Answer::Decided(Ok(reply))) => {
                 let (code, zxid, body) = CommandReply::parts(&reply.bytes).expect("the leader answers with a decision");
                 // A refusal that was decided in the background saw a revision that the state need not reach.
                 let zxid = zxid.min(crate::tables::zxid(reply.view.revision()));
+
                 if code == Code::QuotaExceeded.number() {
                     self.shared.counters.note_quota_error(namespace.as_deref().unwrap_or_default());
                 }
@@ -43,6 +46,7 @@ impl Client {
                 if code == Code::InvalidAcl.number() && weight > crate::auth::LIST_BYTES_MAX {
                     self.client_info().meter.note_limit("the fixed limit of 1 MiB for an ACL");
                 }
+
                 self.tell_decision(opcode, ReplyHeader { xid, zxid, code }, body).await;
             }
             (Stage::Synced { path, .. }, Answer::Synced(Ok(view))) => {

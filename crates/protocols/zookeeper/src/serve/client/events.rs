@@ -47,6 +47,7 @@ impl Client {
             Delivery::Lost { cause: Loss::Bytes, .. } => return self.exceed("limits.client_memory_bytes"),
             Delivery::Lost { cause: Loss::Gap, .. } => return self.lose_events("its events have left the history"),
         };
+
         for (_, change) in changes.iter().filter(|(token, _)| *token == SESSION_TOKEN) {
             match &change.after {
                 // The answer to the client's own closeSession closes the connection, once it is on its way.
@@ -56,6 +57,7 @@ impl Client {
                 Some(_) => {}
             }
         }
+
         let outcome = self.watches().observe(crate::tables::zxid(*revision), changes);
         if outcome.is_confused {
             self.lose_events("a changed path has the hash of a watched one");

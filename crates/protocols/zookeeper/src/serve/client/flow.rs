@@ -40,6 +40,7 @@ impl Client {
                 took = true;
                 continue;
             }
+
             match self.take_request(frames) {
                 Ok(true) => {}
                 Ok(false) => break,
@@ -53,6 +54,7 @@ impl Client {
             }
             took = true;
         }
+
         if took {
             self.publish_counts();
         }
@@ -157,6 +159,7 @@ impl Client {
         if self.check_at.take_if(|at| *at <= Instant::now()).is_none() || self.closing.is_some() {
             return;
         }
+
         let is_reading = self.reads_on(frames);
         let stalls = Stalls {
             output: !self.out.is_empty(),
@@ -174,6 +177,7 @@ impl Client {
             self.client_info().meter.note_limit(limit);
             return self.close(reason);
         }
+
         if stalls.output {
             return;
         }

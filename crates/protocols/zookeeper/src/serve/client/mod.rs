@@ -117,6 +117,7 @@ impl Client {
         let Established { attached, stream, zxid, is_read_only } = established;
         registration.client_info.session.store(attached.binding.session.0, Ordering::Relaxed);
         registration.client_info.timeout.store(attached.timeout_milliseconds.into(), Ordering::Relaxed);
+
         let credentials = Credentials::new(&shared, &registration.client_info, peer);
         let mailbox = shared.handle.mailbox().without_large_values().with_guards(crate::watch::ACCESS_LISTS);
         let timeout = Duration::from_millis(attached.timeout_milliseconds.into());
@@ -124,6 +125,7 @@ impl Client {
         if !is_read_only {
             shared.handle.touch(attached.binding.session);
         }
+
         let mut client = Client {
             requests: Requests::new(stream.handle.share().clone(), shared.requests.clone()),
             output: Output::default(),
@@ -154,6 +156,7 @@ impl Client {
             heartbeat: HeartbeatThrottle::new(timeout, Instant::now()),
             closing: None,
         };
+
         if !is_held {
             client.close("its session ended or moved before it began");
         }
@@ -265,16 +268,19 @@ impl Client {
         let mut body = frame;
         body.advance(RequestHeader::BYTES);
         let weight = body.len();
+
         let opcode = OpCode::from_number(number);
         if !matches!(opcode, Some(OpCode::Auth | OpCode::Sasl)) && !self.credentials.is_admitted() {
             audit::refuse(self, opcode.map(|opcode| operation::of(opcode, &body)).as_ref());
             return self.reply_with_code(xid, Code::SessionClosedRequireSaslAuth, true);
         }
+
         if self.silent_until.is_some()
             && let Some(code) = opcode.and_then(answer_without_leader)
         {
             return self.reply_with_code(xid, code, opcode == Some(OpCode::CloseSession));
         }
+
         match opcode {
             Some(OpCode::Ping) => self.answer(xid::PING, self.seen, Code::Ok, &[]),
             Some(opcode @ (OpCode::Auth | OpCode::Sasl)) => self.login = Some((xid, opcode, body)),
@@ -417,6 +423,7 @@ impl Client {
         if let Some((xid, opcode, body)) = self.login.take() {
             Box::pin(self.log_in(xid, opcode, body)).await;
         }
+
         while self.closing.is_none() && self.may_advance() {
             let Some(mut waiting) = self.queue.take_head() else { return };
             match &waiting.state {
@@ -432,6 +439,7 @@ impl Client {
                     self.client_info().meter.note_read(began, began, || operation::of(query.opcode, &query.body));
                     self.room = None;
                     self.output.read_bytes += self.out.len() - before;
+
                     if let Err(need) = read {
                         if matches!(need, ReadWait::Bytes(_)) {
                             // A small request. Its charge could keep an answer larger than the share waiting for ever.
@@ -451,6 +459,7 @@ impl Client {
             }
             self.finish(&mut waiting);
         }
+
         if self.closing.is_none() && self.queue.has_unsent() {
             self.submit_unsent();
         }

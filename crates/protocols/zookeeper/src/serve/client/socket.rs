@@ -29,6 +29,7 @@ pub(in crate::serve) async fn serve_session(
     let mut is_leaving = false;
     let mut eviction = None;
     frames.read_bytes = client.uncharged(frames.read_bytes);
+
     loop {
         is_leaving |= is_stopping(&shutdown);
         // Requests that came together are answered together, as far as that needs no waiting.
@@ -39,12 +40,14 @@ pub(in crate::serve) async fn serve_session(
         client.write_on();
         client.publish_counts();
         client.charge_output();
+
         if client.closing.is_some() && client.out.is_empty() {
             break;
         }
         if is_leaving && client.queue.is_empty() && client.out.is_empty() {
             break;
         }
+
         let is_open = client.closing.is_none();
         let may_answer = is_open && !client.is_full();
         // A notification that is sent while a reply is due could report a change from after that reply.
@@ -53,6 +56,7 @@ pub(in crate::serve) async fn serve_session(
         if may_read {
             frames.make_room();
         }
+
         let next_check = client.next_check(&frames);
         if let Some(at) = next_check.filter(|at| *at != alarm.deadline()) {
             alarm.as_mut().reset(at);
@@ -60,6 +64,7 @@ pub(in crate::serve) async fn serve_session(
         if client.keeps_old_state() != eviction.is_some() {
             eviction = eviction.is_none().then(|| client.shared.handle.slow_reader());
         }
+
         tokio::select! {
             biased;
             granted = memory(&mut client.memory_wait) => client.take_memory(granted),
@@ -80,6 +85,7 @@ pub(in crate::serve) async fn serve_session(
             _ = &mut stopped, if !is_leaving => is_leaving = true,
         }
     }
+
     // With TLS this writes, and a client that does not read must not keep its memory.
     drop((client, frames, eviction));
     let _ = tokio::time::timeout(CLOSE_TIMEOUT, writer.shutdown()).await;

@@ -63,6 +63,7 @@ impl<'a> Draft<'a> {
             let is_due = self.pause(worker, failure).is_some_and(|pause| self.age(failure) >= pause);
             failure.down &= !is_due && !self.has_recovered(worker, failure);
         }
+
         for worker in self.facts.entry.assignees().map(|holder| &holder.worker).filter(|it| !self.was_down(it)) {
             let is_new_copy = || self.shard.primary.as_ref() != Some(worker) && !has(&self.shard.in_sync, worker);
             let (role, reason, timed_out) = match self.present_failure(worker) {
@@ -76,12 +77,14 @@ impl<'a> Draft<'a> {
                 }
                 None => continue,
             };
+
             let attempts = failures.get(worker).map_or(0, |failure| failure.attempts).saturating_add(1);
             let unix_milliseconds = self.facts.now_milliseconds;
             let revision = self.facts.revision;
             let failure = Failure { attempts, role, reason, timed_out, down: true, unix_milliseconds, revision };
             failures.insert(worker.clone(), failure);
         }
+
         self.shard.failures = failures;
     }
 

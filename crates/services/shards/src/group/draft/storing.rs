@@ -62,6 +62,7 @@ impl Draft<'_> {
         let Shard { epoch, primary, replicas, in_sync, releasing, .. } = &self.shard;
         assert!(primary.is_none() || releasing.is_none(), "a shard has no primary while one is releasing it");
         assert!(*primary == self.before.primary || *epoch > self.before.epoch, "the epoch rises with each primary");
+
         let report = |worker: &str| Key::Report { worker, shard }.path(group);
         let assignment = |worker: &str| Key::Assignment { worker, shard }.path(group);
         let mut transaction = Transaction { compares: self.compares(group, shard), ..Transaction::default() };
@@ -74,6 +75,7 @@ impl Draft<'_> {
         } else {
             transaction.puts.push((Key::Shard(shard).path(group), values::encode(&self.shard)));
         }
+
         // An empty set allows the primary to create its data.
         let in_sync = if self.shard.starts_empty { &Vec::new() } else { in_sync };
         for (worker, role) in self.outdated() {
@@ -86,6 +88,7 @@ impl Draft<'_> {
             };
             transaction.puts.push((assignment(worker), values::encode(&value)));
         }
+
         transaction.deletes.extend(self.finished().flat_map(|worker| [assignment(worker), report(worker)]));
         transaction.deletes.extend(self.strays().map(|stray| report(&stray.worker)));
         // A report about an earlier replica on the same worker says nothing about the new one.

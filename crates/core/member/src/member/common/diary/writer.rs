@@ -355,6 +355,7 @@ impl DiaryWriter {
             Trigger::Transfer { from } => Facts { peer: Some(self.name(from)), ..Facts::default() },
             Trigger::TimedOut { leader: None } | Trigger::Deposed | Trigger::Alone => Facts::default(),
         };
+
         match cause {
             Cause::Campaigns(trigger) => of_trigger(trigger),
             Cause::Elected { trigger, .. } => {

@@ -97,16 +97,19 @@ impl LeaderState {
         let protocols = context.protocols;
         let limits = context.limits;
         self.spent = 0;
+
         if self.decider.working.is_sealed() && !self.background.has_branch() {
             self.decider.working.drop_savepoint();
         }
         self.background.advance(&mut self.decider, context);
+
         self.decider.deadlines.fill(self.decider.working.state(), context.lease_ages);
         if self.decider.deadlines.is_due(context.awake) {
             // A waiting urgent request may be the heartbeat that renews a lease.
             self.decide_some(context, true);
             self.spent = 0;
         }
+
         if !self.decider.working.takes_more(limits) || !self.decider.pipeline.has_capacity(limits) {
             return;
         }
@@ -119,6 +122,7 @@ impl LeaderState {
                 self.decider.retry_expiry(context, id, is_renewed);
                 continue;
             };
+
             // A logged renewal looks like any other request, so the lease waits for requests from before its deadline.
             let may_be_renewed = ttl_milliseconds > 0
                 && protocol.lease_renewal() == LeaseRenewal::Logged
@@ -126,6 +130,7 @@ impl LeaderState {
                     .entry(owner)
                     .or_insert_with(|| self.decider.backlog.first_arrival(protocol.id()))
                     .is_some_and(|arrived| came_in_time(context, arrived, deadline));
+
             if may_be_renewed || !self.is_open(protocol.id(), ttl_milliseconds > 0, protocols, limits) {
                 self.decider.deadlines.defer(id, owner, ttl_milliseconds, deadline, context.awake);
                 self.decider.deadlines.restore_renewed(id, is_renewed);

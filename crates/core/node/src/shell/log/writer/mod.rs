@@ -347,10 +347,12 @@ impl<S: Storage> LogWriter<S> {
         {
             return Err(AppendError::Full { failure: short.failure, appended: 0 });
         }
+
         let is_damaged = self.layout.index.lock().damaged_generation >= self.log.status().generation;
         if is_damaged && self.log.shortage().is_none() {
             self.log.seal()?;
         }
+
         let note = self.note_after(count);
         // Each batch repeats the mark of missing entries, so that damage to one record does not lose it.
         let missing = self.layout.missing().map(encode_missing);
@@ -358,8 +360,10 @@ impl<S: Storage> LogWriter<S> {
             self.queue.range(..count).map(|piece| piece.record.iter().map(|part| &part[..]).collect()).collect();
         parts.extend(missing.iter().map(|record| vec![&record[..]]));
         let appends: Vec<Append<'_>> = parts.iter().map(|parts| Append { group: GROUP, parts }).collect();
+
         let began = Instant::now();
         self.log.append_noted(&appends, &note.encode())?;
+
         self.layout.mark.committed = note.committed;
         self.noted_at = began;
         self.times.note(u64::try_from(began.elapsed().as_nanos()).unwrap_or(u64::MAX));
@@ -379,11 +383,13 @@ impl<S: Storage> LogWriter<S> {
             // This base is durable already, and its purge has found no space.
             return Ok(false);
         }
+
         let base_record = Sequence(self.log.status().last.0 + 1);
         let helps = self.layout.keep_from(covered, base_record).is_some_and(|before| self.log.purgeable(before) > 0);
         if !helps {
             return Ok(false);
         }
+
         let mark = self.layout.mark;
         let ballot = Some(mark.ballot);
         let previous = mark.last;
@@ -391,6 +397,7 @@ impl<S: Storage> LogWriter<S> {
             Write { ticket: Ticket::NONE, ballot, cut: None, base: Some(base), previous, append: Entries::none() };
         let (base_record, record) =
             encode_records(base_record, usize::MAX).pop().expect("a write is one record or several");
+
         let parts: Vec<&[u8]> = record.iter().map(|part| &part[..]).collect();
         let appends = [Append { group: GROUP, parts: &parts }];
         match self.log.append(&appends) {
@@ -398,6 +405,7 @@ impl<S: Storage> LogWriter<S> {
             Err(AppendError::Full { .. }) => return Ok(false),
             Err(failed) => return Err(failed),
         }
+
         self.leave_out_bases_before(covered);
         let before = self.log.status().segments;
         match self.purge(covered) {

@@ -67,12 +67,14 @@ impl Transport {
         // revision can come from a restored backup.
         let has_data = handshake.knows_ensemble() || (own == 0 && handshake.ensemble_id != 0);
         self.shared.inbox.post(Event::PeerHasData { peer: handshake.from, has_data });
+
         if initial_revision::differ(own, handshake.ensemble_id) {
             return Err(HandshakeError::OtherBeginning(handshake.from));
         }
         if own != 0 && !initial_revision::is_mark(own) && handshake.knows_ensemble() && handshake.ensemble_id != own {
             return Err(HandshakeError::OtherEnsemble { handshake: Box::new(handshake), own });
         }
+
         if let Err(problem) = check_release(&membership.level, handshake.from, &handshake.release) {
             // A removed member must learn of its removal, even if its release is incompatible.
             return Err(match membership.classify(handshake.from, handshake.ensemble_id) {
@@ -80,6 +82,7 @@ impl Transport {
                 _ => problem,
             });
         }
+
         if !has_data && let Some(reason) = self.shared.status.borrow().bootstrap_veto.clone() {
             return Err(HandshakeError::Veto(reason));
         }

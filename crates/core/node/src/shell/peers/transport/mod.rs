@@ -119,6 +119,7 @@ impl Transport {
         shared: Arc<Shared>,
     ) -> Arc<Transport> {
         let others = options.members.iter().filter(|member| member.id != options.id);
+
         Arc::new(Transport {
             own,
             ensemble: options.ensemble.clone(),
@@ -209,6 +210,7 @@ impl Transport {
         if messages.is_empty() {
             return;
         }
+
         let peer_set = self.peer_set.load();
         let limit = self.shared.limits.peer_queue_bytes;
         let outboxes = peer_set.peers.values().flat_map(|peer| peer.lanes.iter().map(move |lane| (peer, lane)));
@@ -217,6 +219,7 @@ impl Transport {
             if own.clone().next().is_none() {
                 continue;
             }
+
             let frames = || {
                 let parts = encode_frames(own.map(|(_, message)| message));
                 self.shared.traffic.with(peer.id).count_sent(&parts);
@@ -303,6 +306,7 @@ impl Transport {
             }
             received => received?,
         };
+
         let release = handshake.release.clone();
         let must_encrypt = self.encryption.as_ref().is_some_and(|encryption| !encryption.optional);
         let admitted = if must_encrypt && matches!(stream, MaybeTls::Plain(_)) {
@@ -310,6 +314,7 @@ impl Transport {
         } else {
             self.admit(handshake).await
         };
+
         match admitted {
             Ok((peer, purpose)) => Ok(Some((stream, peer, purpose, release))),
             Err(problem) => self.refuse(&mut stream, problem).await.map(|()| None),
@@ -353,6 +358,7 @@ impl Transport {
             let routes = self.routes(&peer);
             let route = &routes[attempt % routes.len()];
             attempt += 1;
+
             match self.greet(&peer, route, Purpose::Lane(lane)).await {
                 Ok((stream, release)) => {
                     attempt = 0;
@@ -370,6 +376,7 @@ impl Transport {
                     }
                 }
             }
+
             // An inbound connection from the peer ends the pause early.
             let _ = timeout(pause, peer.is_up.notified()).await;
             pause = (pause * 2).min(PAUSE_MAX);
@@ -462,12 +469,14 @@ impl Transport {
             connections.established.insert((lane, direction));
         }
         attach();
+
         if connections.established.len() == LANES.len() * 2 && !*peer.connected.borrow() {
             self.shared.inbox.post(Event::PeerRelease { peer: peer.id, release: release.clone() });
             self.shared.inbox.post(Event::Connected(peer.id));
             peer.connected.send_replace(true);
         }
         connections.release = Some(release);
+
         let changes = peer.generation.subscribe();
         let number = *changes.borrow();
         Generation { number, changes }

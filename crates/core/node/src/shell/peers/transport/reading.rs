@@ -124,6 +124,7 @@ impl Transport {
             }
             skip_pings(&mut received);
         }
+
         timeout(SILENCE_MAX, peer.until_connected()).await?;
         let (socket, decryptor) = stream.into_receiver()?;
         let (ended, mut end) = oneshot::channel();
@@ -141,6 +142,7 @@ impl Transport {
             ended: Some(ended),
         }));
         let _registration = self.register(&inbound)?;
+
         loop {
             // A lane that is being read is not silent.
             let left = inbound.try_lock().map_or(Some(SILENCE_MAX), |inbound| inbound.silence_left());
@@ -192,6 +194,7 @@ impl Inbound {
             if share == 0 && self.decryptor.as_ref().is_none_or(Decryptor::is_empty) {
                 return shared.inbox.poller().rearm(&self.socket, token);
             }
+
             // No read goes beyond the capacity: the buffer of a large message would double, and its entries would pin
             // it.
             self.received.reserve(1);
@@ -205,6 +208,7 @@ impl Inbound {
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(()),
                 read => read?,
             };
+
             self.received.extend_from_slice(&buffer[..bytes]);
             self.flow.count_received(bytes);
             self.received_at = Instant::now();

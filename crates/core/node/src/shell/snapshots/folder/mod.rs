@@ -244,6 +244,7 @@ impl<S: Storage> Snapshots<S> {
                     self.storage.write_at(file, *written, &[IoSlice::new(&piece)])?;
                     *written += piece.len() as u64;
                     crash_site("snapshot.after-piece");
+
                     if *written - *synced >= *sync_after {
                         self.storage.sync(file)?;
                         // Verification must read from the device. Dropping a large file's cache at once would occupy a
@@ -414,6 +415,7 @@ impl<S: Storage> Snapshots<S> {
         crash_site("snapshot.after-rename");
         self.storage.sync_folder()?;
         crash_site("snapshot.before-dropping-the-oldest");
+
         self.unread.remove(name);
         let mut kept = self.names()?;
         // During a transfer no file becomes the spare, because the sender may still read it.
@@ -423,6 +425,7 @@ impl<S: Storage> Snapshots<S> {
             self.storage.rename(&oldest, SPARE)?;
             crash_site("snapshot.after-dropping-the-oldest");
         }
+
         let mut obsolete = complete(&mut self.storage)?;
         obsolete.retain(|name| !kept.contains(name));
         let mut damaged = self.damaged_names()?;
@@ -431,6 +434,7 @@ impl<S: Storage> Snapshots<S> {
             self.storage.remove(old)?;
         }
         self.unread.clear();
+
         self.storage.sync_folder()?;
         crash_site("snapshot.kept");
         Ok(())

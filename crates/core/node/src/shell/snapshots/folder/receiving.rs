@@ -147,6 +147,7 @@ impl<S: Storage> Snapshots<S> {
                     let found = receiving.written;
                     return Err(io::Error::other(format!("it has {found} bytes, announced were {length}")));
                 }
+
                 receiving.stage = stage;
                 if self.read_on(receiving)? {
                     self.begin_check(receiving)?;
@@ -159,6 +160,7 @@ impl<S: Storage> Snapshots<S> {
                     receiving.stage = Stage::Checking(under_way);
                     return Ok(None);
                 }
+
                 let (checking, state) = *under_way;
                 let meta = checking.into_meta();
                 let keep = if receiving.alone { 1 } else { KEEP };

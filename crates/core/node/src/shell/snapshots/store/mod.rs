@@ -144,6 +144,7 @@ impl Store {
             return Err(io::Error::other("another snapshot is just being received"));
         };
         self.check_no_conflict()?;
+
         let counted = self.shared.traffic.with(from).begin_receiving();
         let length = within(PIECE_TIMEOUT, stream.read_u64_le()).await?;
         let _large_pages = LargePages::for_state(length);
@@ -154,12 +155,14 @@ impl Store {
                 PartialSnapshot::new(length, mark, Arc::new(Mutex::new(self.with(Snapshots::begin_receiving).await?)))
             }
         };
+
         stream.write_u64_le(partial.at()).await?;
         stream.flush().await?;
         match partial.at() {
             0 => self.report(from, false, SnapshotTransferStep::Began { total: length }),
             at => self.report(from, false, SnapshotTransferStep::Resumed { at, total: length }),
         }
+
         if let Err(problem) = self.receive_rest(from, stream, &mut partial).await {
             self.report(from, false, SnapshotTransferStep::Broke { at: partial.at(), why: problem.to_string() });
             if log::is_full(&problem) {
@@ -173,6 +176,7 @@ impl Store {
             }
             return Err(problem);
         }
+
         self.check_no_conflict()?;
         let kept = self.finish_receiving(partial).await;
         if let Err(problem) = &kept {
@@ -182,6 +186,7 @@ impl Store {
             }
         }
         let (meta, state) = kept?;
+
         self.report(from, false, SnapshotTransferStep::Done);
         crash_site("transfer.receive.before-telling");
         self.shared.inbox.post(match state {
@@ -224,6 +229,7 @@ impl Store {
         let mut piece = next_piece(stream, Vec::new(), partial.left()).await?;
         let mut spare = Vec::new();
         let mut refused = false;
+
         while !piece.is_empty() && !refused {
             let at = partial.at();
             let count = piece.len() as u64;
@@ -231,6 +237,7 @@ impl Store {
             let (written, read, next) = tokio::join!(writer.write(piece, at), self.read_received(partial), next);
             spare = written?;
             refused = read?;
+
             partial.received(count);
             writer.written(partial.at()).await;
             self.report_progress(from, false, partial.at(), &mut reported_at);

@@ -285,6 +285,7 @@ fn check_properties(text: &str) -> Result<(), Finding> {
         if !is_joined && line.starts_with(['#', '!']) {
             continue;
         }
+
         is_joined = !(line.len() - line.trim_end_matches('\\').len()).is_multiple_of(2);
         let mut bytes = line.bytes().take(line.len() - usize::from(is_joined));
         while let Some(byte) = bytes.next() {
@@ -296,6 +297,7 @@ fn check_properties(text: &str) -> Result<(), Finding> {
                 None => (byte == b'\\' && bytes.next() == Some(b'u')).then_some((number, 4)),
             };
         }
+
         if let Some((line, _)) = escape.filter(|_| !is_joined) {
             return Err(Finding { line, fault: Fault::UnicodeEscape });
         }

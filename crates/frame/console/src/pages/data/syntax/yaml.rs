@@ -133,6 +133,7 @@ impl<'a> Walk<'a> {
             Event::StreamEnd => false,
             _ => return Ok(()),
         };
+
         let mut is_comment = false;
         while let Some(character) = self.step(span.start) {
             is_comment = character == '#' || (is_comment && character != '\n');
@@ -142,6 +143,7 @@ impl<'a> Walk<'a> {
             }
         }
         self.follows_plain_scalar = is_plain;
+
         // The span of a quoted scalar goes on after its last quote.
         let quote = self.step(span.end).filter(|first| matches!(first, '"' | '\''));
         let quote = quote
@@ -180,6 +182,7 @@ impl<'a> Walk<'a> {
                 if self.open.len() > DEPTH_MAX {
                     return Err(Fault::TooDeep(DEPTH_MAX));
                 }
+
                 let nodes_before = self.nodes;
                 let keys = matches!(event, Event::MappingStart(..)).then(BTreeSet::new);
                 self.add(1, false, None)?;

@@ -143,6 +143,7 @@ pub(super) fn control(place: &Place, input: &Input, sent: Option<&[u8]>) -> Mark
             html! { input id=(name) name=(name) type="file" accept=(ending) required[is_required]; }
         }
     };
+
     html! {
         @if input.kind == InputKind::Flag {
             p { label { (control) " " (place.say(input.title)) } }

@@ -101,6 +101,7 @@ async fn run(context: Context, may_change: bool) -> Answer {
     if step.task.kind != TaskKind::Download && !(may_change && changes(step.task)) {
         return Err(Refusal::not_found(place.say(words::NO_SUCH_TASK)));
     }
+
     let preview = match step.preview().await {
         Ok(preview) => preview,
         Err(answer) => return *answer,
@@ -109,6 +110,7 @@ async fn run(context: Context, may_change: bool) -> Answer {
     if preview.refusal.is_some() || !is_previewed {
         return step.preview_page(&preview, true).await;
     }
+
     if fields(&place).bytes(ANYWAY_FIELD).is_none_or(<[u8]>::is_empty) {
         match step.syntax_warnings().await {
             Ok(warnings) if warnings.is_empty() => {}
@@ -116,14 +118,17 @@ async fn run(context: Context, may_change: bool) -> Answer {
             Err(error) => return step.failed(&error),
         }
     }
+
     let is_guess = step.inputs.iter().any(|input| input.name == CURRENT_PASSWORD);
     if is_guess {
         take_attempt(place.context()).await?;
     }
+
     let caller = step.caller.clone();
     let request = TaskRequest { token: preview.token, ..step.request.clone() };
     let deletion = Deletion::begin(&place).await;
     let result = place.run(|browser, collection| async move { browser.run(&caller, collection, request).await }).await;
+
     if result.as_ref().err() == Some(&wrong_password()) {
         let audit = place.context().audit(Kind::Refusal).operation(step.task.name);
         audit.subject(place.protocol.name()).subject(step.subject()).end(Outcome::Denied);
@@ -132,6 +137,7 @@ async fn run(context: Context, may_change: bool) -> Answer {
     if is_guess {
         give_back_attempt(place.context());
     }
+
     step.log(result.as_ref());
     match result {
         Ok(result) => step.finish(result, deletion).await,

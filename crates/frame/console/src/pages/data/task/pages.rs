@@ -62,6 +62,7 @@ impl Step<'_> {
         let is_last = self.has_password() || is_report;
         let class = if is_last && self.task.kind == TaskKind::Danger { "danger" } else { "primary" };
         let title = place.say(if is_last { self.task.title } else { words::CONTINUE });
+
         let sent = |name| self.request.inputs.iter().find(|(other, _)| *other == name).map(|(_, bytes)| &bytes[..]);
         let has_draft = self.inputs.iter().any(|input| matches!(input.kind, InputKind::Value(_)));
         let controls = html! {
@@ -73,9 +74,11 @@ impl Step<'_> {
             }
             (self.buttons(&html! { button class=(class) id="next-step" type="submit" { (title) } }))
         };
+
         if is_report && self.selection().is_empty() {
             return html::search_form(&self.step_link("task"), html! { div { (controls) } });
         }
+
         let action = self.step_link(if self.has_password() { "task-confirmed" } else { "task-step" });
         let action = action.with_some(editor::DRAFT, (has_draft && self.selection().is_empty()).then_some("1"));
         let action = action.with_some(OPENED, self.opened_values().or_else(|| self.present_values()));
@@ -102,6 +105,7 @@ impl Step<'_> {
             }
         }
         let further = preview.differences.len() - differences.len();
+
         let found = html! {
             div id="preview" {
                 (place.notices(&preview.notices))
@@ -110,16 +114,19 @@ impl Step<'_> {
                 @if further > 0 { p.note { (words::more_differences(place.language(), further)) } }
             }
         };
+
         let reason = preview.refusal.as_ref().map(|sentence| refusal(&place.tell(sentence)));
         if reason.is_some() || self.task.kind == TaskKind::Report {
             let form =
                 if self.inputs.is_empty() { place.button("cancel", &self.origin(), words::BACK) } else { self.form() };
             return self.page(&html! { (self.effect()) (reason.unwrap_or_default()) (form) (found) });
         }
+
         let warnings = match self.syntax_warnings().await {
             Ok(warnings) => warnings,
             Err(error) => return self.failed(&error),
         };
+
         let summary = self.inputs.iter().filter_map(|input| {
             Some((place.say(input.title), inputs::summary(place, input, self.request.bytes(input.name))?))
         });

@@ -63,6 +63,7 @@ pub(super) fn read(packed: &[u8], limits: Limits) -> Result<Vec<Entry>, Cause> {
         None => format!("the file is not a zip file: {error}"),
     })?;
     check_directory(&mut archive, packed)?;
+
     let mut entries = Vec::new();
     let mut room = limits.bytes;
     let mut has_manifest = false;
@@ -72,11 +73,13 @@ pub(super) fn read(packed: &[u8], limits: Limits) -> Result<Vec<Entry>, Cause> {
         if name.ends_with('/') {
             continue;
         }
+
         has_manifest |= super::manifest::is_manifest(&name);
         if entries.len() == limits.entries + usize::from(has_manifest) {
             let text = refuse(format!("exceeds nacos.max_zip_entries = {}: {ADVICE}", limits.entries));
             return Err(Cause::limit("nacos.max_zip_entries", text));
         }
+
         let file = archive.by_index(index).map_err(|error| refuse(format!("is unreadable: {error}")))?;
         // The declared size may be false, so the bytes are counted. The checksum is verified at the end of the entry.
         let mut content = Vec::new();

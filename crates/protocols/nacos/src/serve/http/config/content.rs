@@ -36,6 +36,7 @@ fn with_headers(call: &Call, mut config: Config) -> Reply {
         (Version::V1, _) => response::bytes(TEXT, content),
         _ => with_charset(response::success(&content)),
     };
+
     set_header(&mut response, "content-md5", &config.md5)?;
     set_header(
         &mut response,
@@ -44,6 +45,7 @@ fn with_headers(call: &Call, mut config: Config) -> Reply {
     )?;
     let modified = UNIX_EPOCH + Duration::from_millis(config.modified_milliseconds);
     set_header(&mut response, "last-modified", &httpdate::fmt_http_date(modified))?;
+
     if !config.details.encrypted_data_key.is_empty() {
         set_header(&mut response, "encrypted-data-key", &config.details.encrypted_data_key)?;
     }
@@ -97,6 +99,7 @@ pub(super) async fn publish(call: &Call) -> Reply {
         Some(value) if !value.is_empty() => String::from_utf8_lossy(value.as_bytes()).into_owned(),
         _ => text(name),
     };
+
     let publication = Publication {
         key: key(call)?,
         content: parameters.required("content")?.to_owned(),
@@ -115,6 +118,7 @@ pub(super) async fn publish(call: &Call) -> Reply {
         cas_md5: condition("casMd5"),
         source_user: source_user(call),
     };
+
     config::publish(&call.shared, &call.caller, publication).await?;
     Ok(call.data(&true))
 }

@@ -51,6 +51,7 @@ fn show<'a>(api: Version, key: &'a ConfigKey, version: &'a config::Version, has_
     let old = &version.config;
     let [content, md5, encrypted_data_key] =
         [&old.content, &old.md5, &old.details.encrypted_data_key].map(|text| has_content.then_some(text.as_str()));
+
     let config = if api == Version::V3 {
         let basic = Basic { id, modify_time: version.time_milliseconds, ..Basic::new(key, old) };
         ShownConfig::V3 { basic, content, encrypted_data_key }
@@ -62,6 +63,7 @@ fn show<'a>(api: Version, key: &'a ConfigKey, version: &'a config::Version, has_
             last_modified_time: timestamp(version.time_milliseconds),
         }
     };
+
     Shown {
         config,
         src_ip: &version.author.address,

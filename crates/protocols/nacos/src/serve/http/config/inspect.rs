@@ -203,6 +203,7 @@ pub(super) fn capacity(call: &Call) -> Reply {
         gmt_create: Option<u64>,
         gmt_modified: Option<u64>,
     }
+
     let tenant = optional(namespace(call));
     let group = call.parameters.get(group_parameter(call)).filter(|_| tenant.is_none());
     if tenant.is_none() && group.is_none() {
@@ -213,9 +214,11 @@ pub(super) fn capacity(call: &Call) -> Reply {
         }
         return Err(Refusal::missing(group_parameter(call)));
     }
+
     let key = ConfigKey::new(namespace(call), group.unwrap_or_default(), "");
     let resource = Resource::Config { namespace: &key.namespace, group: &key.group, name: "" };
     auth::authorize(&call.shared, &call.caller, Action::Read, resource)?;
+
     let usage = config::count(&call.caller.member.view().state, &key.namespace, group);
     let max_size = call.shared.settings.config.max_content_bytes;
     Ok(call

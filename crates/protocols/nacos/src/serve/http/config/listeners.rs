@@ -76,12 +76,14 @@ pub(super) async fn client_metrics(call: &Call) -> Reply {
     auth::authorize(&call.shared, &call.caller, Action::Read, Resource::Admin)?;
     let address: IpAddr =
         call.parameters.required("ip")?.parse().map_err(|_| Refusal::invalid("parameter 'ip' is not an IP address"))?;
+
     let group = call.parameters.text(group_parameter(call));
     let data_id = call.parameters.text("dataId");
     let key = ConfigKey::new(namespace(call), group, data_id).group_key(namespace(call));
     let kinds = ["cacheData", "snapshotData"].into_iter().filter(|_| !data_id.is_empty());
     let request = MetricsRequest { metrics_keys: kinds.map(|kind| MetricsKey { kind, key: &key }).collect() };
     let push = Push::new("ClientConfigMetricRequest", "config", &request);
+
     let deadline = Instant::now() + call.shared.settings.connection.push_timeout;
     let mut metrics = BTreeMap::new();
     for session in call.shared.sessions.all() {

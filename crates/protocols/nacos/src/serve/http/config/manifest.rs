@@ -123,6 +123,7 @@ pub(super) fn from_entries(entries: Vec<Entry>, limit: usize) -> Result<Contents
             None => contents.unrecognized.push(name),
         }
     }
+
     let mut take =
         |name: &str| files.remove(name).map(|content| text(name, without_mark(&content).to_vec())).transpose();
     let metadata = take(METADATA)?;
@@ -133,6 +134,7 @@ pub(super) fn from_entries(entries: Vec<Entry>, limit: usize) -> Result<Contents
         }
         None => list_by_names(files.keys(), &old_metadata.unwrap_or_default())?,
     };
+
     for item in listed {
         let name = item.name();
         match files.remove(&name) {
@@ -182,6 +184,7 @@ fn list_by_names<'a>(names: impl Iterator<Item = &'a String>, old_metadata: &str
         if data_id.contains('/') || is_of_the_system(group, data_id) {
             continue;
         }
+
         let content_type = match data_id.rsplit_once('.').map_or("", |(_, extension)| extension) {
             "yml" => "yaml",
             "htm" => "html",
@@ -194,6 +197,7 @@ fn list_by_names<'a>(names: impl Iterator<Item = &'a String>, old_metadata: &str
         let item = Item { group, data_id, content_type, ..Item::default() };
         items.entry(item.old_key()).or_default().push(item);
     }
+
     for line in old_metadata.split(['\r', '\n']).filter(|line| !line.is_empty()) {
         if line.len() > OLD_LINE_BYTES {
             return Err(invalid(OLD_METADATA, &format!("a line has more than {OLD_LINE_BYTES} bytes")));
@@ -203,6 +207,7 @@ fn list_by_names<'a>(names: impl Iterator<Item = &'a String>, old_metadata: &str
             app_name.clone_into(&mut item.app_name);
         }
     }
+
     Ok(items.into_values().flatten().collect())
 }
 
@@ -212,6 +217,7 @@ fn parse_metadata(text: &str, limit: usize) -> Result<Vec<Item>, Cause> {
     let mut items = Vec::<Item>::new();
     let mut depth = 0;
     let mut key = None::<String>;
+
     while let Some(event) = parser.next_event() {
         let (event, span) = event.map_err(|error| format!("line {}: {}", error.marker().line(), error.info()))?;
         match (event, depth) {
@@ -241,6 +247,7 @@ fn parse_metadata(text: &str, limit: usize) -> Result<Vec<Item>, Cause> {
             _ => {}
         }
     }
+
     match items.iter().position(|item| item.group.is_empty() || item.data_id.is_empty()) {
         Some(index) => Err(format!("item {} has no group or no dataId", index + 1).into()),
         None => Ok(items),

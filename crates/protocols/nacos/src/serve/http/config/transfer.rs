@@ -107,6 +107,7 @@ pub(super) async fn import(call: &Call) -> Reply {
     if call.body.is_empty() {
         return Ok(failure(DATA_EMPTY, "the request has no zip file: send it as the multipart field `file`"));
     }
+
     let packed = call.body.clone();
     let account = Arc::clone(&call.account);
     let shared = Arc::clone(&call.shared);
@@ -120,6 +121,7 @@ pub(super) async fn import(call: &Call) -> Reply {
         charge.resize(publications.map(|publication| 2 * publication.content.len() + ITEM_BYTES).sum());
         (contents, charge)
     });
+
     let (contents, _charge) = unpacked.await?;
     let (publications, unrecognized) = match contents {
         Ok(contents) => contents,
@@ -130,6 +132,7 @@ pub(super) async fn import(call: &Call) -> Reply {
             return Ok(failure(code, &text));
         }
     };
+
     let imported = config::import(&call.shared, &call.caller, publications, policy).await?;
     Ok(call.wrapped(Some("import success"), &Report::new(&imported, &unrecognized)))
 }
@@ -155,6 +158,7 @@ pub(crate) fn unpack(
             "the zip file has no configuration: name its entries GROUP/DATA_ID".to_owned().into(),
         ));
     }
+
     let mut publications = Vec::with_capacity(items.len());
     for item in items {
         let name = item.name();
@@ -184,6 +188,7 @@ pub(super) async fn clone(call: &Call) -> Reply {
     let policy = policy(call)?;
     let limit = call.shared.settings.http.max_zip_entries;
     auth::authorize(&call.shared, &call.caller, Action::Read, Resource::Any)?;
+
     let selections: Vec<Selection> = serde_json::from_slice(&call.body).map_err(|error| {
         Refusal::invalid(format!("the body is not a JSON list of configurations: {}", excerpt(&error.to_string())))
     })?;
@@ -194,6 +199,7 @@ pub(super) async fn clone(call: &Call) -> Reply {
             "{count} configurations exceed nacos.max_zip_entries = {limit}: clone fewer"
         )));
     }
+
     // As in Nacos, a configuration is cloned once, by its first selection.
     let mut selections: BTreeMap<u64, Selection> = selections.into_iter().rev().map(|one| (one.cfg_id, one)).collect();
     let ids: Vec<u64> = selections.keys().copied().collect();
@@ -206,6 +212,7 @@ pub(super) async fn clone(call: &Call) -> Reply {
                 *name = new_name;
             }
         }
+
         // Each publication has a copy of the call's parameters, so an oversized one ends the loop.
         let name = item.name();
         let publication = publication(&source_user(call), namespace(call), item);
@@ -214,6 +221,7 @@ pub(super) async fn clone(call: &Call) -> Reply {
         }
         publications.push(publication);
     }
+
     if publications.is_empty() {
         let name = if call.version == Version::V3 { "configId" } else { "cfgId" };
         return Ok(failure(
@@ -221,6 +229,7 @@ pub(super) async fn clone(call: &Call) -> Reply {
             &format!("no configuration has a given {name}: search for the current IDs"),
         ));
     }
+
     let imported = config::import(&call.shared, &call.caller, publications, policy).await?;
     Ok(call.wrapped(Some("Clone Completed Successfully"), &Report::new(&imported, &[])))
 }

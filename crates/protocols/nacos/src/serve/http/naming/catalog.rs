@@ -31,6 +31,7 @@ pub(super) async fn services(call: &Call) -> Reply {
     let is_empty_hidden = parameters.flag("hasIpCount")?.or(parameters.flag("ignoreEmptyService")?) == Some(true);
     let has_hosts = parameters.flag("withInstances")? == Some(true);
     let paging = parameters.paging(PAGE_SIZE)?;
+
     scan(call, move |shared, caller| {
         let mut services = naming::services(shared, caller, &namespace, None)?;
         let view = shared.member.view();
@@ -39,6 +40,7 @@ pub(super) async fn services(call: &Call) -> Reply {
                 && name.group.contains(&group_part)
                 && (!is_empty_hidden || registry::publication_count(&view, name) > 0)
         });
+
         let page = paging.cut(services);
         let mut items = Vec::new();
         let mut bytes = 0;
@@ -57,6 +59,7 @@ pub(super) async fn services(call: &Call) -> Reply {
             }
             items.push(item);
         }
+
         Ok(match version {
             Version::V1 if has_hosts => response::json(&items),
             Version::V1 => response::json(&Overviews { count: page.total_count, service_list: items }),

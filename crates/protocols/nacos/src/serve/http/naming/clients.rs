@@ -193,6 +193,7 @@ pub(super) fn subscribers(call: &Call) -> Reply {
     let name = input::service(call)?;
     let paging = call.parameters.paging(1000)?;
     let page = paging.cut(naming::subscribers(&call.shared, &call.caller, &name)?);
+
     let items = page.page_items.iter().map(|one| {
         let ip = one.address.ip().to_string();
         let port = one.address.port();
@@ -210,6 +211,7 @@ pub(super) fn subscribers(call: &Call) -> Reply {
         item
     });
     let items: Vec<Value> = items.collect();
+
     Ok(if call.version == Version::V1 {
         call.data(&json!({"count": page.total_count, "subscribers": items}))
     } else {

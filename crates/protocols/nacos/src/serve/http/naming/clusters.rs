@@ -33,6 +33,7 @@ pub(super) async fn update(call: &Call) -> Reply {
     let Some(checker) = parameters.json::<Checker>("healthChecker")? else {
         return Err(Refusal::invalid("Param 'healthChecker' is required."));
     };
+
     let mut cluster = Cluster {
         check_port: (parameters.flag("useInstancePort4Check")? == Some(false)).then_some(port),
         default_port: port,
@@ -48,6 +49,7 @@ pub(super) async fn update(call: &Call) -> Reply {
         "NONE" => CheckKind::None,
         kind => return Err(Refusal::invalid(format!("unsupported health check {kind:.40}: use TCP, HTTP or NONE"))),
     });
+
     naming::update_cluster(&call.shared, &call.caller, &service, name, cluster).await?;
     Ok(ok(call))
 }

@@ -15,6 +15,7 @@ pub(super) async fn metrics(call: &Call) -> Reply {
     if call.parameters.flag("onlyStatus")?.unwrap_or(true) {
         return Ok(call.data(&json!({"status": "UP"})));
     }
+
     auth::authorize(&call.shared, &call.caller, Action::Read, Resource::Any)?;
     let version = call.version;
     let figures = scan(call, move |shared, _| {
@@ -24,6 +25,7 @@ pub(super) async fn metrics(call: &Call) -> Reply {
         let addresses = clients::address_ids(&view);
         let ephemeral = addresses.iter().filter(|id| id.ends_with("#true")).count();
         let connections = clients::connection_ids(shared).len();
+
         let mut figures = json!({
             "status": "UP",
             "serviceCount": counts.services,
@@ -45,12 +47,14 @@ pub(super) async fn metrics(call: &Call) -> Reply {
         Ok(figures)
     })
     .await?;
+
     Ok(call.data(&figures))
 }
 
 /// The switches that tools expect. Those of Nacos's own replication and of UDP pushes have Nacos's defaults and no effect.
 pub(super) fn switches(call: &Call) -> Reply {
     auth::authorize(&call.shared, &call.caller, Action::Read, Resource::Any)?;
+
     let health = |min: u32, max: u32, factor: f64| json!({"min": min, "max": max, "factor": factor});
     let switches = [
         ("name", json!("00-00---000-NACOS_SWITCH_DOMAIN-000---00-00")),
@@ -79,6 +83,7 @@ pub(super) fn switches(call: &Call) -> Reply {
         (&["healthCheckWhiteList", "incrementalList"], json!([])),
         (&["checksum", "masters", "overriddenServerStatus"], Value::Null),
     ];
+
     let grouped = groups.iter().flat_map(|(names, value)| names.iter().map(move |name| (*name, value.clone())));
     Ok(call.data(&switches.into_iter().chain(grouped).collect::<Value>()))
 }

@@ -116,6 +116,7 @@ impl Detail {
             let host = Host { valid: Some(listed.instance.healthy), ..Host::new(&self.name, listed.clone()) };
             hosts.entry(&listed.instance.address.cluster).or_default().push(host);
         }
+
         let clusters = self.clusters().into_iter().map(|(name, cluster)| {
             let described = json!({
                 "clusterName": name,
@@ -127,6 +128,7 @@ impl Detail {
             });
             (name, described)
         });
+
         let namespace_key = if version == Version::V3 { "namespaceId" } else { "namespace" };
         json!({
             namespace_key: self.name.namespace,

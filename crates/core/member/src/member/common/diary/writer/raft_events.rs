@@ -91,12 +91,14 @@ impl DiaryWriter {
         if campaigns {
             self.campaign.get_or_insert(self.now.monotonic());
         }
+
         let because = self.cause(&soft_state.cause);
         let mut facts = self.facts_of(&soft_state.cause);
         facts.because = Some(because.clone());
         facts.cause = Some(typed_cause(&soft_state.cause));
         facts.role = Some(role_of(soft_state.role).name().to_owned());
         facts.leader = soft_state.leader.map(|leader| self.name(leader));
+
         let was_leader = std::mem::replace(&mut self.role, soft_state.role) == raft::Role::Leader;
         self.term = soft_state.term.0;
         if self.leader != soft_state.leader && soft_state.leader.is_some() {
@@ -104,6 +106,7 @@ impl DiaryWriter {
         }
         self.leader = soft_state.leader;
         self.remember(soft_state, because.clone());
+
         let (kind, text) = self.describe_role(soft_state, was_leader, &because);
         // The entry about the failed vote already covers this change, in more detail.
         let is_reported =
@@ -111,6 +114,7 @@ impl DiaryWriter {
         if !is_reported {
             self.write(kind, text, facts);
         }
+
         if !campaigns {
             self.campaign = None;
             self.tally = None;
