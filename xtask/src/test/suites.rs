@@ -448,6 +448,7 @@ pub(super) const CI_PATHS: &[&str] = &[
     ".dockerignore",
     ".ci/",
     ".github/",
+    ".git-blame-ignore-revs",
     ".gitignore",
     "ARCHITECTURE.md",
     "CHANGELOG.md",
