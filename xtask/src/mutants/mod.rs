@@ -8,7 +8,7 @@
 //! | [`checks`] | the programs that may find one |
 //!
 //! The golden scripts must find every bug of the consensus core, and the small world that a patch names must find it too.
-//! The simulator must find every other bug, and each bug that the invariants in `ARCHITECTURE.md` name. It runs the
+//! The simulator must find every other bug, and each bug that the invariants in `contributing/invariants.md` name. It runs the
 //! ensemble's seeds, or the simulation that the patch names. Outside the simulator's reach, a patch names a test instead.
 //! Any check that finds something wrong without a bug fails the command.
 
@@ -68,9 +68,10 @@ struct Row {
 /// See the file's head.
 pub(crate) async fn run(root: PathBuf, wishes: Wishes) -> anyhow::Result<ExitCode> {
     let mut mutants = Mutant::all(&root.join("xtask/mutants"))?;
-    let page = std::fs::read_to_string(root.join("ARCHITECTURE.md")).context("ARCHITECTURE.md cannot be read")?;
+    let page = std::fs::read_to_string(root.join("contributing/invariants.md"))
+        .context("contributing/invariants.md cannot be read")?;
     for mutant in &mut mutants {
-        mutant.breaks_invariant = page.contains(&format!("(xtask/mutants/{}.patch)", mutant.name));
+        mutant.breaks_invariant = page.contains(&format!("(../xtask/mutants/{}.patch)", mutant.name));
     }
     let copy = copy::made(&root, &mutants)?;
     let is_wanted = |mutant: &Mutant| mutant.name.contains(&wishes.only) && (mutant.is_in_core() || !wishes.scripts);

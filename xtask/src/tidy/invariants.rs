@@ -1,10 +1,10 @@
-//! Each invariant in `ARCHITECTURE.md` names an assert that exists, and a known bug or a test.
+//! Each invariant in `contributing/invariants.md` names an assert that exists, and a known bug or a test.
 //!
 //! `pages` checks that the linked patches exist, and `claims` that the tests do.
 
 use super::{File, claims};
 
-const PAGE: &str = "ARCHITECTURE.md";
+const PAGE: &str = "contributing/invariants.md";
 
 pub(super) fn check(files: &[File]) -> Vec<String> {
     let invariants = items(text_of(files, PAGE));
@@ -50,7 +50,7 @@ fn items(page: &str) -> Vec<String> {
 fn named_assert(item: &str) -> Option<(&str, &str)> {
     let (_, link) = item.split_once("Assert in [")?;
     let (path, rest) = link.split_once("](")?.1.split_once("): \"")?;
-    Some((path, rest.split_once('"')?.0))
+    Some((path.trim_start_matches("../"), rest.split_once('"')?.0))
 }
 
 /// Whether an assert before the file's tests has this message.

@@ -3,7 +3,7 @@
 //! | module | what it checks |
 //! |---|---|
 //! | [`layers`] | dependencies between crates, and those of the lowest ones |
-//! | [`rooms`] | imports between the rooms of the member |
+//! | [`modules`] | imports between the modules of the member |
 //! | [`source`] | heads, sizes, words and habits of every source file |
 //! | [`manifest`] | that every dependency is named once, with its reason |
 //! | [`pages`] | that pages point at things that exist |
@@ -20,9 +20,9 @@ mod invariants;
 mod layers;
 mod manifest;
 mod manual;
+mod modules;
 mod pages;
 mod protocols;
-mod rooms;
 mod source;
 mod tiers;
 
@@ -72,7 +72,7 @@ pub(crate) fn run(root: &Path, scripts: BTreeSet<String>) -> anyhow::Result<Exit
     findings.extend(manual::check(&files));
     findings.extend(protocols::check(&files));
     findings.extend(invariants::check(&files));
-    findings.extend(rooms::check(&files));
+    findings.extend(modules::check(&files));
     for finding in &findings {
         say(finding);
     }

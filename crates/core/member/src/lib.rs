@@ -19,7 +19,6 @@
 //!
 //! - A *turn* is one iteration of the event loop, which runs on a *core thread*. It ends with a *drain*, in which the
 //!   shell collects the effects.
-//! - A *room* is a module of [`Member`] that owns a part of its state.
 //! - A *front end* is the part of a protocol that serves client connections.
 //! - A *stream* is a sequence of requests that keep their order, normally those of one connection.
 //! - A *barrier* waits until the local state is recent enough for a linearizable read (Raft's ReadIndex).

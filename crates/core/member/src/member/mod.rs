@@ -1,11 +1,11 @@
 //! The member as a plain value: events and the present time in, effects out.
 //!
-//! The member is split into *rooms*: folders whose types own their fields, and get all other data as arguments. A room
-//! imports only the rooms below it in this table.
+//! The member is split into modules whose types own their fields, and get all other data as arguments. A module
+//! imports only the modules below it in this table.
 //!
-//! | room | job |
+//! | module | job |
 //! |---|---|
-//! | [`driver`] | defines [`Member`], and passes events and effects between the other rooms |
+//! | [`driver`] | defines [`Member`], and passes events and effects between the other modules |
 //! | [`reports`] | status and quota warnings |
 //! | [`requests`] | forwards client requests to the leader, and delivers the responses |
 //! | [`leader`] | decides requests, and proposes log entries |

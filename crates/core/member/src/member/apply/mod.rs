@@ -1,6 +1,6 @@
 //! The replicated state machine: applies committed entries in order, and publishes the state to readers.
 //!
-//! This room may import `common`, `peers` and `leases`.
+//! This module may import `common`, `peers` and `leases`.
 
 mod ahead;
 mod announced;

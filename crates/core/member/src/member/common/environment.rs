@@ -1,4 +1,4 @@
-//! The configuration, the clock and the outputs that every room uses.
+//! The configuration, the clock and the outputs that every module uses.
 
 use raft::LogId;
 
@@ -12,7 +12,7 @@ use crate::{DiaryKind, MemberOptions, Now, Protocols, Quota};
 /// smaller `entry_bytes` lowers the limit. A turn can always apply one entry of any size.
 const APPLIED_PER_TURN: usize = 1024 * 1024;
 
-/// A member's configuration, clock and outputs. The fields are open, so that a room can borrow them separately.
+/// A member's configuration, clock and outputs. The fields are open, so that a module can borrow them separately.
 pub(in crate::member) struct Environment {
     pub(in crate::member) options: MemberOptions,
     pub(in crate::member) protocols: Protocols,

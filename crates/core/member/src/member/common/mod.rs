@@ -1,6 +1,6 @@
-//! Types that several rooms share: events and effects, requests and their queues, the diary, and the environment.
+//! Types that several modules share: events and effects, requests and their queues, the diary, and the environment.
 //!
-//! This room imports no other room.
+//! This module imports no other module.
 
 pub(super) mod backlog;
 pub(super) mod diary;

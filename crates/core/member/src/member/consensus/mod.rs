@@ -1,6 +1,6 @@
 //! Raft with its timers, and the checks on its input and output.
 //!
-//! This room may import `common` and `peers`.
+//! This module may import `common` and `peers`.
 
 mod confirmation;
 pub(super) mod conflict;
@@ -23,7 +23,7 @@ use crate::member::common::environment::Environment;
 use crate::member::peers::Connections;
 use crate::{Batch, DataLoss, DiaryKind, MemberOptions, Now, PeerMessage};
 
-/// The Raft instance of a member. Other rooms read it, and change it only through inputs.
+/// The Raft instance of a member. Other modules read it, and change it only through inputs.
 ///
 /// Invariant: a message that promises durability leaves only when the write it waits for is durable (`gate`).
 pub(super) struct Consensus {

@@ -1,4 +1,4 @@
-//! Dispatch of events and peer messages to the rooms, and the periodic checks.
+//! Dispatch of events and peer messages to the modules, and the periodic checks.
 
 use raft::{Envelope, Index, Input, NodeId, Role, TimerEvent};
 use state::LeaseId;

@@ -1,13 +1,13 @@
-//! [`Member`], which owns the other rooms and passes events and effects between them.
+//! [`Member`], which owns the other modules and passes events and effects between them.
 //!
-//! A *room* is a module of the member that owns its data. A *turn* is one iteration of the event loop.
+//! A *turn* is one iteration of the event loop.
 //!
-//! - [`events`] passes each event to the rooms that it concerns.
-//! - [`turn`] runs the rooms in order at the end of a turn, and collects their effects.
+//! - [`events`] passes each event to the modules that it concerns.
+//! - [`turn`] runs the modules in order at the end of a turn, and collects their effects.
 //! - [`raft_effects`] handles Raft's output, such as role changes and committed entries.
 //! - [`recovery`] replaces the state after a snapshot has arrived or the hash check has failed.
 //!
-//! This room may import every other room. No other room may import it.
+//! This module may import every other module. No other module may import it.
 
 mod events;
 mod raft_effects;

@@ -7,7 +7,7 @@ use crate::member::health::fitness::judge_peers;
 use crate::{Batch, Now};
 
 impl Member {
-    /// Passes one batch of Raft's effects to the rooms.
+    /// Passes one batch of Raft's effects to the modules.
     pub(super) fn handle_raft_effects(&mut self, now: Now, effects: raft::Effects<Batch>) {
         self.consensus.observe(&effects, now);
         // The membership comes first, so that the diary knows the names of new members.

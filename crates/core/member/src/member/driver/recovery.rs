@@ -1,4 +1,4 @@
-//! Recovery steps that span several rooms: reads of the log, received snapshots, and the results of the hash check.
+//! Recovery steps that span several modules: reads of the log, received snapshots, and the results of the hash check.
 
 use raft::{Entries, Fetch, Index, Input, Reader, SnapshotMeta};
 use state::State;

@@ -1,4 +1,4 @@
-//! The end of a turn: requests reach the leader, decisions reach Raft, and the effects of all rooms are collected.
+//! The end of a turn: requests reach the leader, decisions reach Raft, and the effects of all modules are collected.
 
 use super::Member;
 use crate::member::common::event::{Answer, MemberEffects};
@@ -88,7 +88,7 @@ impl Member {
         }
     }
 
-    /// Runs until Raft has no more effects. One room can create work for another: an election releases requests, and a
+    /// Runs until Raft has no more effects. One module can create work for another: an election releases requests, and a
     /// request becomes an entry.
     fn run_raft(&mut self, now: Now) {
         // A follower that holds writes back leaves them in its log. A state that was given up takes none.

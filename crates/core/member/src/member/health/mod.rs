@@ -1,6 +1,6 @@
 //! Detection of stalled links and disks, and of members that should not lead.
 //!
-//! This room may import `common`, `peers`, `consensus` and `storage`.
+//! This module may import `common`, `peers`, `consensus` and `storage`.
 
 mod disk_wait;
 pub(super) mod fitness;

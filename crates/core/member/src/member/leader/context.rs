@@ -1,4 +1,4 @@
-//! The inputs of the leader's decisions that come from other rooms.
+//! The inputs of the leader's decisions that come from other modules.
 
 use raft::NodeId;
 use state::State;

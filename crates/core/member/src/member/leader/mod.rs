@@ -26,7 +26,7 @@
 //! A leader is *active* while it decides requests. A member that Raft has elected is not active while it applies a long
 //! log (`warm_up`), or after it has given up its state for a repair.
 //!
-//! This room may import `common`, `peers`, `leases`, `apply`, `consensus`, `membership` and `storage`. It sees only the
+//! This module may import `common`, `peers`, `leases`, `apply`, `consensus`, `membership` and `storage`. It sees only the
 //! members that forward requests, never their clients.
 
 pub(super) mod active;

@@ -1,6 +1,6 @@
 //! The leader's working state, and the deltas that its next log entry will hold.
 //!
-//! The working state includes uncommitted changes: [the room's head](super) explains why. A rollback needs no undo log.
+//! The working state includes uncommitted changes: [the module's head](super) explains why. A rollback needs no undo log.
 //! It returns to an earlier copy of the state, and applies the accepted deltas again.
 
 use bytes::Bytes;

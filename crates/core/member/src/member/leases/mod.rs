@@ -27,7 +27,7 @@
 //!
 //! `awake` is a time in nanoseconds on the *awake clock*, which omits pauses of this process.
 //!
-//! This room may import `common`.
+//! This module may import `common`.
 
 pub(super) mod ages;
 pub(super) mod checkpoints;

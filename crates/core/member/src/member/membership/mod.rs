@@ -29,7 +29,7 @@
 //!
 //! # Dependencies
 //!
-//! This room may import `common`, `peers`, `apply` and `consensus`.
+//! This module may import `common`, `peers`, `apply` and `consensus`.
 
 mod bootstrap;
 mod changes;
@@ -55,7 +55,7 @@ use crate::member::peers::Connections;
 use crate::release::Release;
 use crate::{Batch, DiaryKind, Limits, MemberAddress, Now, Refused, id_of};
 
-/// The parts of this room, and the operations that span several of them. Each part hides its own data.
+/// The parts of this module, and the operations that span several of them. Each part hides its own data.
 pub(super) struct Cluster {
     pub(super) state: MembershipState,
     pub(super) changes: Changes,

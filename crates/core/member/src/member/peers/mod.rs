@@ -1,6 +1,6 @@
 //! Knowledge of the other members that comes from connections, not from the log.
 //!
-//! This room may import `common`.
+//! This module may import `common`.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -9,7 +9,7 @@
 //!
 //! The two repairs each open with an example.
 //!
-//! This room may import `common`, `peers`, `apply`, `consensus`, `membership`, `storage` and `health`.
+//! This module may import `common`, `peers`, `apply`, `consensus`, `membership`, `storage` and `health`.
 
 pub(super) mod digests;
 mod log_repair;
@@ -23,7 +23,7 @@ use self::state_repair::StateRepair;
 use crate::member::common::environment::Environment;
 use crate::{Batch, Now};
 
-/// The parts of this room. Each part hides its own data.
+/// The parts of this module. Each part hides its own data.
 pub(super) struct Repair {
     pub(super) digests: Digests,
     pub(super) state: StateRepair,

@@ -1,6 +1,6 @@
 //! Reports for operators and clients: the status, quota warnings, and details of refusals. No decision depends on them.
 //!
-//! This room may import every room except `driver`.
+//! This module may import every module except `driver`.
 
 pub(super) mod quota;
 pub(super) mod status;

@@ -51,7 +51,7 @@ pub(in crate::member) fn members(
     members.collect()
 }
 
-/// Collects the counters of all rooms.
+/// Collects the counters of all modules.
 pub(in crate::member) fn counters(
     environment: &Environment,
     repair: &StateRepair,

@@ -2,7 +2,7 @@
 //!
 //! The leader's own requests take the same path as those of other members. [`forwarding`] explains retries and order.
 //!
-//! This room may import `common`, `peers`, `apply` and `consensus`.
+//! This module may import `common`, `peers`, `apply` and `consensus`.
 
 mod forwarding;
 mod in_doubt;

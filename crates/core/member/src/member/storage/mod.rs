@@ -1,6 +1,6 @@
 //! Storage policy: snapshots and their transfer, log compaction, disk space, memory, scrubbing and the continuous backup.
 //!
-//! This room may import `common`, `peers`, `apply`, `consensus` and `membership`.
+//! This module may import `common`, `peers`, `apply`, `consensus` and `membership`.
 
 pub(super) mod archiving;
 mod catch_up;
@@ -30,7 +30,7 @@ use crate::member::consensus::Consensus;
 use crate::member::peers::Connections;
 use crate::{Batch, MemberOptions, Now, Quota};
 
-/// The parts of this room, and the operations that span several of them. Each part hides its own data.
+/// The parts of this module, and the operations that span several of them. Each part hides its own data.
 pub(super) struct Storage {
     pub(super) space: Space,
     pub(super) disks: Disks,

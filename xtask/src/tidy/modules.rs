@@ -1,11 +1,11 @@
-//! The order of the member's rooms, and the number of files that can change all of `Member`.
+//! The order of the member's modules, and the number of files that can change all of `Member`.
 
 use super::File;
 
 const FOLDER: &str = "crates/core/member/src/member/";
 
-/// A room may import only the rooms before it, so no two rooms import each other.
-const ROOMS: [&str; 13] = [
+/// A module may import only the modules before it, so no two modules import each other.
+const MODULES: [&str; 13] = [
     "common",
     "peers",
     "leases",
@@ -29,16 +29,18 @@ pub(super) fn check(files: &[File]) -> Vec<String> {
     let mut driver_files = 0;
     for File { path, text } in files {
         let Some(inner) = path.strip_prefix(FOLDER).filter(|inner| *inner != "mod.rs") else { continue };
-        let room = inner.split('/').next().unwrap_or_default();
-        if room == "driver" {
+        let module = inner.split('/').next().unwrap_or_default();
+        if module == "driver" {
             driver_files += usize::from(!inner.starts_with("driver/tests/"));
-        } else if let Some(position) = ROOMS.iter().position(|known| *known == room) {
-            let is_forbidden = |name: &&str| !ROOMS[..=position].contains(name);
+        } else if let Some(position) = MODULES.iter().position(|known| *known == module) {
+            let is_forbidden = |name: &&str| !MODULES[..=position].contains(name);
             let forbidden = imports(inner, text).into_iter().filter(is_forbidden);
-            findings
-                .extend(forbidden.map(|name| format!("{path}: `{room}` may import only earlier rooms, not `{name}`")));
+            findings.extend(
+                forbidden.map(|name| format!("{path}: `{module}` may import only earlier modules, not `{name}`")),
+            );
         } else {
-            findings.push(format!("{path}: move this file into a room, or add its room to xtask/src/tidy/rooms.rs"));
+            findings
+                .push(format!("{path}: move this file into a module, or add its module to xtask/src/tidy/modules.rs"));
         }
     }
     if driver_files > DRIVER_FILES_MAX {
@@ -69,7 +71,7 @@ mod tests {
     }
 
     #[test]
-    fn a_room_imports_only_earlier_rooms() {
+    fn a_module_imports_only_earlier_modules() {
         let count = |inner, text| check(&[file(inner, text)]).len();
         assert_eq!(
             count("apply/ahead.rs", "use crate::member::peers::Connections;\nuse super::batch::apply_batch;"),
