@@ -20,7 +20,7 @@ pub(super) fn check(files: &[File]) -> Vec<String> {
             }
             Some(_) => {}
         }
-        if !item.contains("](xtask/mutants/") && claims::named(item).next().is_none() {
+        if !item.contains("](../xtask/mutants/") && claims::named(item).next().is_none() {
             findings.push(format!("{PAGE}: invariant {number} names no known bug and no test"));
         }
     }
@@ -71,12 +71,12 @@ mod tests {
 
     #[test]
     fn an_invariant_needs_its_assert_and_its_attack() {
-        let item = "Assert in [a](a.rs):\n   \"holds\". Bug [b](xtask/mutants/b.patch).";
+        let item = "Assert in [a](../a.rs):\n   \"holds\". Bug [b](../xtask/mutants/b.patch).";
         let source = "debug_assert!(a, \"holds\");\n";
         assert_eq!(count(item, source), 0);
         assert_eq!(count(item, "assert!(a);\nlog(\"holds\");\n"), 1);
         assert_eq!(count(item, &format!("mod tests {{\n{source}")), 1);
-        assert_eq!(count("Assert in [a](a.rs): \"holds\". See test: one_test.", source), 0);
+        assert_eq!(count("Assert in [a](../a.rs): \"holds\". See test: one_test.", source), 0);
         assert_eq!(count("", source), 2);
     }
 }

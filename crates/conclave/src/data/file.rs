@@ -2,6 +2,7 @@
 //!
 //! Each item is one object of JSON on a line, with its path, its value, and the fields of its protocol.
 
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{BufWriter, ErrorKind, Read as _, Write};
 use std::os::unix::fs::OpenOptionsExt as _;
@@ -14,7 +15,7 @@ use frontend::view::browser::restore::{ItemFormat, Properties, Saved, Selection,
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::client::{Client, saved_pages, split_path};
+use super::client::{Client, not_found, saved_pages, split_path};
 use super::plan::{self, Confirmation, Source};
 use super::shown;
 use crate::{protocols, terminal};
@@ -70,6 +71,21 @@ impl Format {
             let names: Vec<&str> = formats.iter().map(|format| format.protocol).collect();
             format!("{protocol} has no items to export or to restore: use one of {}", names.join(", "))
         })
+    }
+
+    /// The fields that differ if `restored` overwrites `now`, each with both values.
+    pub(super) fn changed_fields(self, now: &Saved, restored: &Saved) -> Vec<String> {
+        let fields = |item| self.items.describe(item).map(|(_, fields)| fields).unwrap_or_default();
+        let [now, restored] = [now, restored].map(fields);
+        let text =
+            |value: Option<&Value>| value.map_or("the default".to_owned(), |value| shown(value.to_string().as_bytes()));
+
+        let names: BTreeSet<&String> = now.keys().chain(restored.keys()).collect();
+        let changed =
+            names.into_iter().filter(|name| self.items.overwrites(name) && now.get(*name) != restored.get(*name));
+        changed
+            .map(|name| format!("{name} now {}, restored {}", text(now.get(name)), text(restored.get(name))))
+            .collect()
     }
 
     pub(super) fn is_tree(self) -> bool {
@@ -161,7 +177,7 @@ fn parse(bytes: Vec<u8>) -> anyhow::Result<Option<(Format, Vec<Saved>)>> {
         items.push((item.with_context(|| format!("line {number}"))?, number));
     }
 
-    items.sort_by(|(one, _), (other, _)| one.name.cmp(&other.name));
+    items.sort_by(|(one, _), (other, _)| (&one.name, one.is_parent).cmp(&(&other.name, other.is_parent)));
     // Several exports may have the same parent.
     let is_repeated =
         |pair: &&[(Saved, usize)]| pair[0].0.name == pair[1].0.name && !pair[0].0.is_parent && !pair[1].0.is_parent;
@@ -178,7 +194,7 @@ pub(super) fn export(client: &mut Client, selection: &Selection) -> anyhow::Resu
     if leased > 0 {
         terminal::print_note(&format!("Items of leases or sessions, which are left out: {leased}"));
     } else if items.is_empty() {
-        terminal::print_note(&format!("No item of {} is selected.", client.shown_path()));
+        return Err(not_found(format!("no item of {} is selected", client.shown_path())));
     }
     match format.write(&items, std::io::stdout().lock()) {
         Err(error) if error.kind() != ErrorKind::BrokenPipe => Err(error).context("cannot write to standard output"),

@@ -93,9 +93,9 @@ pub(super) fn apply(
     let due: Vec<&Saved> = effects.iter().filter(is_due).filter_map(|(_, name)| find(&source.items, name)).collect();
     let asks = !due.is_empty() && confirmation.asks();
     if !json {
-        terminal::print_line(&describe(client, &source, &effects));
+        terminal::print_line(&describe(client, format, &source, &effects));
     } else if asks {
-        terminal::print_note(&describe(client, &source, &effects));
+        terminal::print_note(&describe(client, format, &source, &effects));
     }
     if asks {
         terminal::confirm(json)?;
@@ -161,7 +161,7 @@ fn compare(client: &mut Client, items: &[&Saved], body_bytes: usize) -> anyhow::
     Ok(present)
 }
 
-fn describe(client: &mut Client, source: &Source, effects: &[(Effect, Binary)]) -> String {
+fn describe(client: &mut Client, format: Format, source: &Source, effects: &[(Effect, Binary)]) -> String {
     let kept = if source.is_undelete {
         "Items that exist again with another value, and keep it"
     } else {
@@ -187,7 +187,9 @@ fn describe(client: &mut Client, source: &Source, effects: &[(Effect, Binary)]) 
             list(
                 title,
                 count,
-                &mut names.filter_map(|name| find(&source.items, name)).map(|item| with_difference(client, item)),
+                &mut names
+                    .filter_map(|name| find(&source.items, name))
+                    .map(|item| with_difference(client, format, item)),
             );
         }
     }
@@ -206,16 +208,20 @@ fn describe(client: &mut Client, source: &Source, effects: &[(Effect, Binary)]) 
 }
 
 /// The name of an item that exists. It stands alone if the member does not tell the present value, as for an item with a lease.
-fn with_difference(client: &mut Client, item: &Saved) -> String {
+fn with_difference(client: &mut Client, format: Format, item: &Saved) -> String {
     let selection = Selection { is_exact: true, ..Selection::default() };
     let page =
         client.ask_about::<SavedPage>(item.name.clone(), Operation::Export { start: Binary::default(), selection });
     let name = shown(&item.name);
-    match page.ok().and_then(|page| page.items.into_iter().find(|now| now.name == item.name)) {
-        Some(now) if now.value == item.value => format!("{name}: the same value with another ACL"),
-        Some(now) => format!("{name}: {}", difference(["now", "restored"], [&now.value, &item.value])),
-        None => name,
+    let Some(now) = page.ok().and_then(|page| page.items.into_iter().find(|now| now.name == item.name)) else {
+        return name;
+    };
+
+    let mut changes = format.changed_fields(&now, item);
+    if now.value != item.value {
+        changes.insert(0, difference(["now", "restored"], [&now.value, &item.value]));
     }
+    format!("{name}: {}", changes.join("; "))
 }
 
 /// Two values from shortly before their first difference.

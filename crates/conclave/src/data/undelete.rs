@@ -1,10 +1,14 @@
 //! `conclave data undelete`: shows the groups of deletions in the history, and reads the items of the chosen ones.
 
+use std::collections::HashMap;
+use std::hash::{BuildHasher as _, RandomState};
+
 use admin::time_format::date_and_time;
 use anyhow::{bail, ensure};
 use console::data::{DeletionsReply, Operation};
+use frontend::view::Binary;
 use frontend::view::browser::deleted::{Deletions, Group, Span};
-use frontend::view::browser::restore::Moment;
+use frontend::view::browser::restore::{Moment, Saved, SavedPage};
 
 use super::client::{Client, not_found, saved_pages};
 use super::plan::{self, Confirmation, Source};
@@ -33,9 +37,11 @@ pub(super) fn run(client: &mut Client, common: &super::Arguments, arguments: &Ar
     let selection = arguments.prefix.selection();
     let DeletionsReply { deletions, backup } = client.ask(Operation::Deletions { selection: selection.clone() })?;
     let from_backup = || advice(common, arguments, &deletions, backup.as_deref());
+    let matching =
+        if selection.patterns.is_empty() { "" } else { " whose name, without the protocol, matches --match" };
     let nothing = |client: &Client, when: &str| {
         not_found(format!(
-            "no deletion of {} is in the history{when}, apart from items of leases or sessions{}",
+            "no deletion of {}{matching} is in the history{when}, apart from items of leases or sessions{}",
             client.shown_path(),
             from_backup()
         ))
@@ -60,8 +66,13 @@ pub(super) fn run(client: &mut Client, common: &super::Arguments, arguments: &Ar
     }
 
     let body_bytes = client.ask(Operation::BeginRestore)?;
-    let (items, leased) =
-        saved_pages(|start| client.ask(Operation::Deleted { start, span, selection: selection.clone() }))?;
+    let mut repeats = Repeats::default();
+    let (items, leased) = saved_pages(|start| {
+        let page: SavedPage = client.ask(Operation::Deleted { start, span, selection: selection.clone() })?;
+        repeats.note(&page.items);
+        Ok(page)
+    })?;
+    repeats.warn();
     if items.is_empty() {
         return Err(nothing(client, " since that moment"));
     }
@@ -77,6 +88,35 @@ pub(super) fn run(client: &mut Client, common: &super::Arguments, arguments: &Ar
     plan::apply(client, common, &arguments.confirmation, source, body_bytes)?;
     ensure!(!may_be_incomplete, "the undo may be incomplete{}", from_backup());
     Ok(())
+}
+
+/// Finds the items that were deleted several times with different values. It keeps only hashes, because there are many items.
+#[derive(Default)]
+struct Repeats {
+    hasher: RandomState,
+    values_by_name: HashMap<u64, u64>,
+    first: Option<Binary>,
+}
+
+impl Repeats {
+    fn note(&mut self, items: &[Saved]) {
+        for item in items.iter().filter(|item| !item.is_parent) {
+            let value = self.hasher.hash_one(&item.value[..]);
+            let earlier = self.values_by_name.insert(self.hasher.hash_one(&item.name[..]), value);
+            if earlier.is_some_and(|earlier| earlier != value) {
+                self.first.get_or_insert_with(|| item.name.clone());
+            }
+        }
+    }
+
+    fn warn(self) {
+        let Some(name) = self.first else { return };
+        terminal::print_note(&format!(
+            "warning: items such as {} were deleted several times, and get their last value. For an earlier one, use \
+             `conclave data restore --at MOMENT --overwrite`",
+            shown(&name)
+        ));
+    }
 }
 
 /// The sentences about a history that has lost its older changes. Each starts with the full stop of the one before.

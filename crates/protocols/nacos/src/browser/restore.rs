@@ -222,11 +222,21 @@ pub(super) fn compare(shared: &Shared, caller: &Caller, item: &Saved) -> BrowseR
     for action in [Action::Read, Action::Write] {
         admit(shared, caller, action, &key)?;
     }
-    Ok(match rows::checksums(&caller.member.view(), &key).named("") {
-        None => Present::Missing,
-        Some(checksum) if checksum.md5 == md5_of(content_of(item)?) => Present::Same,
-        Some(checksum) => Present::Differs(checksum.md5.clone()),
-    })
+
+    // A configuration under a namespace's name would reach no client, and would hide the real one from the operator.
+    let state = caller.member.view();
+    let [namespace, ..] = split(&item.name).ok_or_else(invalid_name)?;
+    let id = namespaces::resolve(&state, namespace);
+    if id != namespace {
+        return Err(invalid(&format!("{namespace} is the name of a namespace: use its ID, {id}")));
+    }
+
+    let Some(now) = rows::config(&state, &key, &Variant::Formal) else { return Ok(Present::Missing) };
+    let stored = |details: Details| Details { kind: config::stored_kind(&details.kind).to_owned(), ..details };
+    if now.content == content_of(item)? && stored(now.details) == stored(details_of(item)?) {
+        return Ok(Present::Same);
+    }
+    Ok(Present::Differs(md5_of(&now.content)))
 }
 
 pub(super) async fn write(shared: &Shared, caller: &Caller, item: &Saved) -> BrowseResult<()> {

@@ -26,6 +26,10 @@ impl ItemFormat for NodeFormat {
         true
     }
 
+    fn overwrites(&self, field: &str) -> bool {
+        field == ACL
+    }
+
     fn describe<'a>(&self, item: &'a Saved) -> BrowseResult<(Option<&'a Binary>, Properties)> {
         let Details { kind, has_data, access, creations, .. } = Details::of(item)?;
         let mut properties = Properties::new();

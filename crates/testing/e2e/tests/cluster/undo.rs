@@ -156,6 +156,46 @@ fn a_group_of_configurations_is_deleted_and_one_comes_back_or_rolls_back() {
 }
 
 #[test]
+fn a_plan_names_each_field_that_an_overwrite_replaces() {
+    let ensemble = Ensemble::start(1).unwrap();
+    let import = |line: Value| ends(&ensemble, "import - --overwrite --yes", &line.to_string(), 0);
+    import(json!({ "path": "zookeeper/s", "value": "old", "acl": ["world:anyone:rwa"] }));
+    shows(
+        &import(json!({ "path": "zookeeper/s", "value": "new" })),
+        r#"/s: now "old", restored "new"; acl now ["world:anyone:rwa"], restored the default"#,
+    );
+
+    let config = |kind: &str| json!({ "path": "nacos/public/G/a", "value": "a: 1", "type": kind });
+    import(config("text"));
+    shows(&import(config("YAML")), "restored: 1");
+    shows(&import(config("YAML")), "Nothing was changed");
+    shows(&data(&ensemble, "export nacos"), r#""type":"yaml""#);
+    ensemble.stop().unwrap();
+}
+
+#[test]
+fn an_import_refuses_the_name_of_a_namespace() {
+    let ensemble = Ensemble::start(1).unwrap();
+    let nacos = conclave_e2e::nacos::http::Client::when_up(&ensemble.members()[0].nacos).unwrap();
+    nacos.call("POST", "/v1/console/namespaces?customNamespaceId=id1&namespaceName=prod").unwrap();
+    shows(&ends(&ensemble, "import - --yes", r#"{"path":"nacos/prod/G/a","value":"1"}"#, 1), "use its ID, id1");
+    shows(&ends(&ensemble, "export nacos/prod", "", 3), "no item");
+    ensemble.stop().unwrap();
+}
+
+#[test]
+fn an_item_that_was_deleted_twice_gets_its_last_value_with_a_warning() {
+    let ensemble = Ensemble::start(1).unwrap();
+    for line in ["put etcd/a real", "rm etcd/a", "put etcd/a default", "rm etcd/a"] {
+        data(&ensemble, line);
+    }
+    let undone = run(&mut command(&ensemble, "undelete etcd/a --since 1h --yes"), "").unwrap();
+    shows(&undone.errors, "items such as a were deleted several times");
+    assert_eq!(data(&ensemble, "get etcd/a"), "default");
+    ensemble.stop().unwrap();
+}
+
+#[test]
 fn empty_input_and_wrong_names_are_told_apart() {
     let ensemble = Ensemble::start(1).unwrap();
     data(&ensemble, "put etcd/a 1");

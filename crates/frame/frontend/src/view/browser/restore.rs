@@ -188,6 +188,11 @@ pub trait ItemFormat: Sync {
     /// A sentence, if the protocol would refuse the item.
     fn parse(&self, name: Binary, value: Option<Binary>, properties: &mut Properties) -> Result<Saved, String>;
 
+    /// Whether overwriting an item also replaces this field.
+    fn overwrites(&self, _field: &str) -> bool {
+        true
+    }
+
     /// Completes the details that follow from other items of the file. They are [settled](settle).
     fn link(&self, _items: &mut [Saved]) {}
 }
