@@ -29,8 +29,18 @@ pub(super) struct Arguments {
     /// Undo all deletions from this moment on: a span such as 10m, a time, or a revision [default: the latest group of deletions]
     #[arg(long, value_name = "MOMENT", value_parser = moment, allow_hyphen_values = true)]
     since: Option<Moment>,
+    /// Leave out the deletions after this time
+    #[arg(long, value_name = "TIME", value_parser = time, allow_hyphen_values = true, requires = "since")]
+    until: Option<u64>,
     #[command(flatten)]
     confirmation: Confirmation,
+}
+
+fn time(text: &str) -> Result<u64, &'static str> {
+    match moment(text) {
+        Ok(Moment::UnixMilliseconds(time)) => Ok(time),
+        _ => Err("use a span such as 10m, or a time such as 2026-03-01T12:30:00Z"),
+    }
 }
 
 pub(super) fn run(client: &mut Client, common: &super::Arguments, arguments: &Arguments) -> anyhow::Result<()> {
@@ -47,7 +57,10 @@ pub(super) fn run(client: &mut Client, common: &super::Arguments, arguments: &Ar
         ))
     };
     let Some(latest) = deletions.groups.last() else { return Err(nothing(client, "")) };
-    let span = Span { since: arguments.since.unwrap_or(latest.span().since), ..latest.span() };
+    let span = Span {
+        since: arguments.since.unwrap_or(latest.span().since),
+        until_unix_milliseconds: arguments.until.unwrap_or(latest.last_unix_milliseconds),
+    };
     if !common.json {
         terminal::print(&table(&deletions.groups, span));
     } else if arguments.confirmation.asks() {
@@ -140,9 +153,11 @@ fn advice(common: &super::Arguments, arguments: &Arguments, deletions: &Deletion
 fn table(groups: &[Group], span: Span) -> String {
     let row = |group: &Group| {
         let choice = match span.since {
+            _ if span.until_unix_milliseconds < group.first_unix_milliseconds => "no",
+            Moment::UnixMilliseconds(since) if since > group.last_unix_milliseconds => "no",
+            _ if span.until_unix_milliseconds < group.last_unix_milliseconds => "partly",
             Moment::UnixMilliseconds(since) if since <= group.first_unix_milliseconds => "yes",
-            Moment::UnixMilliseconds(since) if since <= group.last_unix_milliseconds => "partly",
-            Moment::UnixMilliseconds(_) => "no",
+            Moment::UnixMilliseconds(_) => "partly",
             // A group has no revisions.
             Moment::Revision(_) => "-",
         };

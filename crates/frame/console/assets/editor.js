@@ -221,7 +221,9 @@ const unsaved = new Set();
 
 /** Stores each change of a form, and offers the stored draft. `box` has the key and the notices. */
 function keepDraft(/** @type {HTMLElement} */ box, /** @type {HTMLFormElement} */ form) {
-  const key = DRAFT + new URL(".", location.href).pathname + box.dataset.key;
+  const start = DRAFT + new URL(".", location.href).pathname;
+  const key = start + box.dataset.key;
+  const keys = box.dataset.earlier ? [key, start + box.dataset.earlier] : [key];
   const show = (/** @type {string} */ id) => {
     for (const notice of box.children) notice.toggleAttribute("hidden", notice.id !== id);
   };
@@ -253,7 +255,7 @@ function keepDraft(/** @type {HTMLElement} */ box, /** @type {HTMLFormElement} *
     document.querySelector(SAVE)?.toggleAttribute("disabled", differs(current()));
   });
 
-  const offered = isFresh ? setAside(key).filter(([, draft]) => differs(draft)) : [];
+  const offered = isFresh ? keys.flatMap(setAside).filter(([, draft]) => differs(draft)) : [];
   const offer = () => show(offered.length > 0 ? "draft-found" : "");
   /** Ends the offer of the newest draft. */
   const take = () => {
@@ -261,9 +263,11 @@ function keepDraft(/** @type {HTMLElement} */ box, /** @type {HTMLFormElement} *
     localStorage.removeItem(taken);
     return draft;
   };
+  let restored = "";
   const restore = () => {
     show("draft-restored");
     write(take());
+    restored = JSON.stringify(read());
   };
   if (!isFresh) store(true);
   else if (offered.length > 0 && new URLSearchParams(location.search).has("draft")) restore();
@@ -274,8 +278,9 @@ function keepDraft(/** @type {HTMLElement} */ box, /** @type {HTMLFormElement} *
     if (pressed.id === "restore-draft" && (!unsaved.has(form) || confirm(box.dataset.ask))) restore();
     // The second click of a double click would discard the next draft.
     if (pressed.matches(".discard-draft") && event.detail <= 1) {
-      if (pressed.closest("#draft-restored")) write(first);
-      else take();
+      if (!pressed.closest("#draft-restored")) take();
+      else if (restored === JSON.stringify(read()) || confirm(box.dataset.ask)) write(first);
+      else return;
       offer();
     }
     if (pressed.matches("#cancel, #cancel-preview") && unsaved.has(form)) {

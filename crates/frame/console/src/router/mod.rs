@@ -159,7 +159,10 @@ async fn answer(console: Arc<Console>, route: Route, request: Request) -> Respon
     let handled = async { respond(&context, &route, (route.handler)(context.clone()).await).await };
     match route.kind {
         Kind::Page | Kind::Question => handled.await,
-        Kind::Change | Kind::Login => context.console.sent_forms.answer(&context, handled).await,
+        Kind::Change | Kind::Login => {
+            let is_login = matches!(route.kind, Kind::Login);
+            context.console.sent_forms.answer(&context, is_login, handled).await
+        }
     }
 }
 

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use axum::body::{Body, Bytes, to_bytes};
-use axum::http::header::CONTENT_DISPOSITION;
+use axum::http::header::{CONTENT_DISPOSITION, COOKIE};
 use axum::http::response::Parts;
 use axum::response::Response;
 use ring::digest;
@@ -37,8 +37,14 @@ struct State {
 
 impl SentForms {
     /// The answer that the same form has got, or else that of `respond`. The caller has checked the form's token.
-    pub(super) async fn answer(&self, context: &Context, respond: impl Future<Output = Response>) -> Response {
-        let Some(key) = key_of(context) else { return respond.await };
+    /// A login has no token, and its answer carries the session's other logins. So its cookies must be the same too.
+    pub(super) async fn answer(
+        &self,
+        context: &Context,
+        is_login: bool,
+        respond: impl Future<Output = Response>,
+    ) -> Response {
+        let Some(key) = key_of(context, is_login) else { return respond.await };
         let turn = self.state().turn(&key);
         let _only = turn.lock().await;
         if let Some(earlier) = self.state().find(&key) {
@@ -84,11 +90,15 @@ impl State {
 }
 
 /// `None` for a request that no page has sent.
-fn key_of(context: &Context) -> Option<Key> {
+fn key_of(context: &Context, with_cookies: bool) -> Option<Key> {
     context.form.bytes(html::ONCE_FIELD)?;
-    let pairs = context.query.iter().chain(context.form.iter());
+    let mut pairs: Vec<(&str, &[u8])> = context.query.iter().chain(context.form.iter()).collect();
+    if with_cookies {
+        pairs.extend(context.headers.get_all(COOKIE).iter().map(|line| ("cookie", line.as_bytes())));
+    }
+
     let mut hash = digest::Context::new(&digest::SHA256);
-    for part in pairs.flat_map(|(name, value)| [name.as_bytes(), value]).chain([context.page.as_bytes()]) {
+    for part in pairs.into_iter().flat_map(|(name, value)| [name.as_bytes(), value]).chain([context.page.as_bytes()]) {
         hash.update(&part.len().to_be_bytes());
         hash.update(part);
     }

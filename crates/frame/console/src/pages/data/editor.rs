@@ -54,17 +54,20 @@ pub(super) fn draft_notices(place: &Place, link: Link) -> Markup {
     let session = place.context().session.as_deref();
     let login = session.and_then(|session| session.logins.get(place.protocol.base().name));
     let staff = session.and_then(|session| session.staff.as_ref());
-    let key = match login.filter(|login| login.is_verified) {
-        Some(login) => link.with("user", &login.user),
-        None => link.with_some("staff", staff.map(|staff| &staff.name)),
+    let staff_key = link.clone().with_some("staff", staff.map(|staff| &staff.name));
+    let (key, earlier_key) = match login.filter(|login| login.is_verified) {
+        // The same person may have typed a draft before the editor asked for this login.
+        Some(login) => (link.with("user", &login.user), staff.map(|_| staff_key)),
+        None => (staff_key, None),
     };
+
     let discard = html! { button.discard-draft type="button" { (place.say(words::DISCARD_DRAFT)) } };
     let restore = html! { button.primary id="restore-draft" type="button" { (place.say(words::RESTORE_DRAFT)) } };
     let notice = |id: &str, tone, text, buttons: Markup| {
         html! { div id=(id) hidden { (html::notice(tone, html! { div.row { span { (place.say(text)) } (buttons) } })) } }
     };
     html! {
-        div id="draft" role="status" data-key=(key) data-fresh[is_fresh] data-ask=(place.say(words::ASK_DISCARD)) {
+        div id="draft" role="status" data-key=(key) data-earlier=[earlier_key] data-fresh[is_fresh] data-ask=(place.say(words::ASK_DISCARD)) {
             (notice("draft-found", Tone::Warning, words::DRAFT_FOUND, html! { (restore) (discard) }))
             (notice("draft-restored", Tone::Well, words::DRAFT_RESTORED, discard))
             (notice("draft-not-kept", Tone::Warning, words::DRAFT_NOT_KEPT, html! {}))

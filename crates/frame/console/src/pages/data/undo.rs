@@ -26,6 +26,8 @@ use crate::{Answer, Context, Refusal};
 const PAGE: &str = "restore-folder";
 /// The parameter with the query of that page, on the page after a deletion.
 const OFFER: &str = "undo";
+/// The parameter with the number of items that the preview has promised to leave alone.
+const KEPT: &str = "kept";
 /// The names that a preview shows, and the groups of deletions that a folder lists.
 const NAMES_MAX: usize = 50;
 const GROUPS_MAX: usize = 20;
@@ -123,16 +125,21 @@ impl<'a> Undo<'a> {
 
     /// A command of `conclave data` for the same items.
     fn command(&self, verb: &str, options: &str) -> Markup {
-        let name = String::from_utf8_lossy(&self.query.prefix);
-        let name = if self.place.collection.is_rooted { name.trim_start_matches('/') } else { &name };
-        let path = shell_word(&format!("{}/{name}", self.place.protocol.name()));
+        let prefix = &self.query.prefix[..];
+        let name = if self.place.collection.is_rooted { prefix.strip_prefix(b"/").unwrap_or(prefix) } else { prefix };
+        let path = [self.place.protocol.name().as_bytes(), b"/", name].concat();
+        // The page would show other bytes than the name has, so the shell gets escapes.
+        let shown = html::visible(&path);
+        let path = if shown.as_bytes() == path { shell_word(&shown) } else { format!("$'{}'", path.escape_ascii()) };
         let exact = if self.query.selection.is_exact { " --exact" } else { "" };
         html::command(self.place.language(), &format!("conclave data {verb} {path}{exact} {options}"))
     }
 
-    /// A warning, with the command that undoes the deletions from `since` on.
-    fn refer_to_command(&self, id: &str, sentence: &str, since: u64) -> Markup {
-        let command = self.command("undelete", &format!("--since {}", time_format::date_and_time(since)));
+    /// A warning, with the command that undoes the chosen deletions.
+    fn refer_to_command(&self, id: &str, sentence: &str) -> Markup {
+        let (since, until) = self.span().expect("deletions are chosen");
+        let [since, until] = [since, until].map(time_format::date_and_time);
+        let command = self.command("undelete", &format!("--since {since} --until {until}"));
         html::notice(Tone::Warning, html! { div id=(id) { p { (html::text(sentence)) } (command) } })
     }
 
@@ -181,7 +188,7 @@ impl<'a> Undo<'a> {
         Ok(Some(plan))
     }
 
-    fn effects(&self, plan: &Plan, restored: usize, since: u64) -> Markup {
+    fn effects(&self, plan: &Plan, restored: usize) -> Markup {
         let place = self.place;
         let facts = [
             (words::ITEMS_RESTORED, restored as u64),
@@ -189,7 +196,7 @@ impl<'a> Undo<'a> {
             (words::ITEMS_LEASED, plan.leased),
         ];
         html! {
-            @if plan.is_incomplete { (self.refer_to_command("incomplete", place.say(words::UNDO_INCOMPLETE), since)) }
+            @if plan.is_incomplete { (self.refer_to_command("incomplete", place.say(words::UNDO_INCOMPLETE))) }
             div id="effects" { (html::facts(facts.map(|(title, count)| (place.say(title), html! { (html::count(count)) })))) }
         }
     }
@@ -223,10 +230,10 @@ pub(super) async fn ask(context: Context) -> Answer {
     let undo = Undo::of(&place)?;
     let Some((since, until)) = undo.span() else { return undo.choice().await };
     let Some(plan) = undo.plan(since, until).await? else {
-        return undo.page(&undo.refer_to_command("too-many", place.say(words::UNDO_TOO_LARGE), since));
+        return undo.page(&undo.refer_to_command("too-many", place.say(words::UNDO_TOO_LARGE)));
     };
 
-    let effects = undo.effects(&plan, plan.missing.len(), since);
+    let effects = undo.effects(&plan, plan.missing.len());
     if plan.missing.is_empty() {
         return undo.page(&html! { (html::empty(place.say(words::NO_DELETIONS))) (effects) });
     }
@@ -236,6 +243,7 @@ pub(super) async fn ask(context: Context) -> Answer {
         ul id="names" { @for item in plan.missing.iter().take(NAMES_MAX) { li { (html::name(&item.name[..])) } } }
     };
     let action = Link::of("restore-folder-confirmed", place.context().query.clone());
+    let action = action.without(KEPT).with(KEPT, plan.kept.to_string());
     Question::new(words::UNDO_DELETE, content, action, undo.origin()).show(&place, &undo.query.prefix)
 }
 
@@ -244,8 +252,13 @@ pub(super) async fn confirmed(context: Context) -> Answer {
     let undo = Undo::of(&place)?;
     let (since, until) = undo.span().ok_or_else(|| Refusal::Missing("since".to_owned()))?;
     let Some(mut plan) = undo.plan(since, until).await? else {
-        return undo.page(&undo.refer_to_command("too-many", place.say(words::UNDO_TOO_LARGE), since));
+        return undo.page(&undo.refer_to_command("too-many", place.say(words::UNDO_TOO_LARGE)));
     };
+
+    // Such an item was deleted again since, and would come back with an outdated value.
+    if place.context().query.number(KEPT).is_some_and(|promised: usize| plan.kept < promised) {
+        return ask(place.context().clone()).await;
+    }
 
     let total = plan.missing.len();
     let mut restored = 0;
@@ -256,7 +269,7 @@ pub(super) async fn confirmed(context: Context) -> Answer {
             // The usual sentence of an error says that nothing is changed.
             Err(error) => {
                 let sentence = words::undo_stopped(place.language(), restored, total, error);
-                return undo.page(&undo.refer_to_command("stopped", &sentence, since));
+                return undo.page(&undo.refer_to_command("stopped", &sentence));
             }
         };
         restored += written.restored;
@@ -265,7 +278,5 @@ pub(super) async fn confirmed(context: Context) -> Answer {
     }
 
     let done = html! { p id="done" role="status" { (place.say(words::UNDONE)) } };
-    undo.page(
-        &html! { @if !plan.is_incomplete { (html::notice(Tone::Well, done)) } (undo.effects(&plan, restored, since)) },
-    )
+    undo.page(&html! { @if !plan.is_incomplete { (html::notice(Tone::Well, done)) } (undo.effects(&plan, restored)) })
 }

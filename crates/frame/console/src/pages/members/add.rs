@@ -21,11 +21,12 @@ pub(super) fn form(context: &Context, refusal: Option<&str>) -> Page {
     let language = context.language;
     let input = |label: &str, name: &str, is_required: bool, example: Option<String>| {
         let value = context.query.bytes(name).map(visible);
+        let is_sent = value.is_some();
         let control = html! {
             input id=(name) name=(name) value=[value] placeholder=[example] required[is_required] maxlength="255"
                 autocomplete="off" spellcheck="false";
         };
-        html! { (field(label, control)) (typed(name, false)) }
+        html! { (field(label, control)) (typed(name, is_sent)) }
     };
 
     let own = context.admin().report().and_then(|own| own.members.into_iter().find(|member| member.name == own.name));

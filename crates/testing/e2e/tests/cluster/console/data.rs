@@ -77,6 +77,26 @@ fn folders_show_their_sizes_and_come_back_after_a_wrong_delete() {
 }
 
 #[test]
+fn an_undo_asks_again_if_an_item_that_was_to_stay_is_deleted_meanwhile() {
+    let ensemble = Ensemble::start(1).unwrap();
+    let etcd = |command: &str| super::etcd(&ensemble, command);
+    for command in ["put /app/a 1", "put /app/b 1", "del --prefix /app/", "put /app/b again"] {
+        etcd(command);
+    }
+    let operator = operator(&ensemble, "m1");
+    let undo =
+        between(&operator.wait_for(&format!("restore-folder?{FOLDER}"), "/app/a"), "class=\"undo\" href=\"", "\"");
+    let preview = operator.wait_for(&undo, "kept=1");
+    etcd("del /app/b");
+
+    let action = format!("{}&kept=1", undo.replacen('?', "-confirmed?", 1));
+    let (_, page) = operator.post(&action, &format!("token={}", between(&preview, "\"token\" value=\"", "\"")));
+    assert!(page.contains("kept=0"), "{page}");
+    assert_eq!(etcd("get --prefix /app/ --keys-only").trim(), "");
+    ensemble.stop().unwrap();
+}
+
+#[test]
 fn a_deletion_beyond_one_page_of_the_history_gets_the_command_and_no_write() {
     let ensemble = Ensemble::start(1).unwrap();
     for number in 0..4 {
@@ -97,5 +117,15 @@ fn a_deletion_beyond_one_page_of_the_history_gets_the_command_and_no_write() {
         );
     }
     assert_eq!(super::etcd(&ensemble, "get --prefix /large/ --keys-only").trim(), "");
+
+    // The printed command leaves a later deletion alone.
+    let printed = between(&operator.get(&undo).1, "conclave data ", "<");
+    super::etcd(&ensemble, "put /large/later 1");
+    super::etcd(&ensemble, "del /large/later");
+    let mut command = std::process::Command::new(conclave_e2e::binary());
+    command.current_dir(ensemble.data()).arg("data").args(printed.split(' '));
+    let undone =
+        conclave_e2e::process::run(command.args(["--yes", "--admin", &ensemble.member("m1").admin]), "").unwrap();
+    assert!(undone.output.contains("restored: 4"), "{}{}", undone.output, undone.errors);
     ensemble.stop().unwrap();
 }
