@@ -5,7 +5,7 @@ use std::sync::Arc;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// A reservation above this size is large. It may last as long as a download to a slow client.
-pub(super) const LARGE_BYTES: usize = 1 << 20;
+pub(super) const LARGE_BYTES: usize = super::DOWNLOAD_BYTES - 1;
 
 /// The right to reserve some bytes.
 pub(super) type Turn = OwnedSemaphorePermit;

@@ -10,7 +10,7 @@ const DEFAULT_CLUSTER: &str = "DEFAULT";
 const SECURE: &str = "secure";
 
 /// The key of the metadata by which Spring's load balancer prefers instances nearby.
-const ZONE: &str = "zone";
+pub(crate) const ZONE: &str = "zone";
 
 /// The ports that Eureka shows as disabled.
 const DEFAULT_PORT: i32 = 7001;

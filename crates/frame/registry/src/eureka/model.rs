@@ -216,7 +216,7 @@ pub struct Standing {
     /// Whether a client of this cluster has cancelled it. Only a removed instance has it.
     #[prost(bool, tag = "10")]
     pub is_cancelled: bool,
-    /// Whether it has ended the hold of a silent instance of its application. It can do that only once.
+    /// Whether it has taken the place of a silent or a cancelled instance of its application. It can do that only once.
     #[prost(bool, tag = "11")]
     pub has_replaced: bool,
 }

@@ -174,7 +174,7 @@ impl Decider<'_, '_> {
         let lease = old.as_ref().map_or_else(|| self.state().unused_lease(self.random()), |old| old.lease);
         self.start_lease(lease, &registration, is_replica);
         if status == Status::Up && before.is_none_or(|before| before.up_milliseconds == 0) {
-            standing.has_replaced = self.replace_held(&scope, &registration.application);
+            standing.has_replaced = self.replace_earlier(&scope, &registration);
         }
         let at = address_key(&service, &address);
         let (kept, moved) = match old {

@@ -1,15 +1,19 @@
 //! Successors of Eureka's silent instances. Removes no instance.
 //!
 //! A deployment kills instances and starts new ones, and to a hold that looks like a failed path. So each instance that comes up
-//! after a silent one of its application was last heard takes that one's place. A cut zone has no successors, and stays listed.
+//! after a silent one of its application was last heard takes that one's place.
+//!
+//! The instances of a cut zone must stay listed while the others restart or grow. So a successor has the same metadata `zone`, and is
+//! no successor if an instance of its application has just cancelled its registration.
 
 use state::LeaseId;
 
 use super::eureka::Stored;
 use super::{Decider, Reason};
-use crate::eureka::{Scope, Status, mapping};
+use crate::eureka::rows::{OWN, Recent, recent_key};
+use crate::eureka::{Registration, Scope, Status, mapping};
 use crate::presence::{Clients, Presence, Stage};
-use crate::tables::{IDS, INSTANCES, key_of, service_of};
+use crate::tables::{IDS, INSTANCES, RECENT, decode, key_of, service_of};
 
 /// The most instances of an application that one decision looks at. A deployment of a large one seldom starts a hold.
 const SEARCHED_INSTANCES: usize = 64;
@@ -26,9 +30,12 @@ impl Decider<'_, '_> {
 
         let scope = Scope::of(&service_of(&silent.key));
         let renewing = self.instances_in_stage(&scope, &silent.registration.application, Stage::Prompt);
-        let successor = renewing.iter().filter_map(|(key, _)| self.stored(key)).find(|Stored { standing, .. }| {
-            standing.status() == Status::Up && standing.up_milliseconds >= since && !standing.has_replaced
-        });
+        let successor = renewing.iter().filter_map(|(key, _)| self.stored(key)).find(
+            |Stored { registration, standing, .. }| {
+                let is_new = standing.status() == Status::Up && standing.up_milliseconds >= since;
+                is_new && !standing.has_replaced && is_same_zone(registration, &silent.registration)
+            },
+        );
         let Some(Stored { key, lease, registration, mut standing, client }) = successor else { return false };
 
         // No client sees this field, so the delta gets no mark.
@@ -36,12 +43,18 @@ impl Decider<'_, '_> {
         self.put(INSTANCES, &key, &mapping::publication(registration, standing, client), lease).is_ok()
     }
 
-    /// An instance is up for the first time. Says whether that ends the hold of another instance of its application.
-    pub(super) fn replace_held(&mut self, scope: &Scope, application: &str) -> bool {
+    /// An instance is up for the first time. Says whether it takes the place of a cancelled or a held one, whose hold then ends.
+    pub(super) fn replace_earlier(&mut self, scope: &Scope, new: &Registration) -> bool {
+        if self.has_recent_cancellation(scope, &new.application) {
+            return true;
+        }
         if self.lease_of_hold(Clients::Renewals).is_none() {
             return false;
         }
-        let Some((_, lease)) = self.instances_in_stage(scope, application, Stage::Held).pop() else { return false };
+
+        let held = self.instances_in_stage(scope, &new.application, Stage::Held);
+        let is_near = |key: &[u8]| self.stored(key).is_some_and(|held| is_same_zone(&held.registration, new));
+        let Some((_, lease)) = held.into_iter().rfind(|(key, _)| is_near(key)) else { return false };
         let Some(presence) = Presence::of(self.state(), Clients::Renewals, lease) else { return false };
 
         self.transaction.grant(lease, 1, crate::tables::PROTOCOL.0);
@@ -54,6 +67,14 @@ impl Decider<'_, '_> {
         true
     }
 
+    /// Whether the delta lists an instance of this application that its client has cancelled.
+    fn has_recent_cancellation(&self, scope: &Scope, application: &str) -> bool {
+        let prefix = recent_key(OWN, &key_of(&[&scope.namespace, &scope.group, application]));
+        let mut rows = self.state().prefix(RECENT, &prefix);
+        let changes = std::iter::from_fn(|| rows.next().map(|(_, row)| decode::<Recent>(row)));
+        changes.take(SEARCHED_INSTANCES).filter_map(|recent| recent.last?.standing).any(|last| last.is_cancelled)
+    }
+
     /// The keys in `instances` and the leases.
     fn instances_in_stage(&self, scope: &Scope, application: &str, stage: Stage) -> Vec<(Vec<u8>, LeaseId)> {
         let prefix = key_of(&[&scope.namespace, &scope.group, application]);
@@ -62,4 +83,8 @@ impl Decider<'_, '_> {
         let is_in_stage = |lease| self.state().get(IDS, &Clients::Renewals.key(stage, lease)).is_some();
         all.take(SEARCHED_INSTANCES).filter(|(_, lease)| is_in_stage(*lease)).collect()
     }
+}
+
+fn is_same_zone(one: &Registration, other: &Registration) -> bool {
+    one.metadata.get(mapping::ZONE) == other.metadata.get(mapping::ZONE)
 }

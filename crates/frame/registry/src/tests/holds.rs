@@ -163,6 +163,23 @@ fn each_new_instance_of_eureka_replaces_one_silent_instance_of_its_application()
 }
 
 #[test]
+fn a_cut_zone_of_eureka_stays_while_other_instances_restart_or_another_zone_grows() {
+    for delay in [0, 50, 200] {
+        let mut fleet = Fleet::new(Clients::Renewals);
+        (1..8).for_each(|port| fleet.renew(port));
+        fleet.pass(delay, 8..21);
+        let mut elsewhere = own("a", "21", 21, Status::Up);
+        elsewhere.registration.metadata.insert("zone".to_owned(), "b".to_owned());
+        fleet.ensemble.ask(elsewhere).unwrap();
+        for (old, new) in [(20, 20), (20, 20), (20, 22), (22, 20)] {
+            fleet.ensemble.ask(cancel("a", &old.to_string())).unwrap();
+            fleet.register(new);
+        }
+        assert_eq!(fleet.pass(100, 8..22), 21, "after {delay} s");
+    }
+}
+
+#[test]
 fn an_instance_that_died_during_a_hold_ends_after_the_others_have_returned() {
     for mut fleet in Clients::ALL.map(Fleet::new) {
         let review = fleet.clients.review_milliseconds() / 1000;
