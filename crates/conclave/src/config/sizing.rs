@@ -58,7 +58,7 @@ fn own_keys(limits: &node::Limits) -> [MemoryKey; 8] {
     let peer_queue = (16 * MIB).max((WINDOW_BYTES + limits.entry_bytes + limits.change_bytes) as u64);
     [
         MemoryKey::new(HISTORY_BYTES, 8 * MIB),
-        MemoryKey::new("limits.client_memory_bytes", requests).costing(2),
+        MemoryKey::new("limits.client_memory_bytes", requests),
         MemoryKey::new("limits.client_connections", 1200).costing(32 * KIB),
         MemoryKey::new("limits.queue_bytes", requests),
         MemoryKey::new("limits.uncommitted_bytes", 4 * MIB).costing(1),

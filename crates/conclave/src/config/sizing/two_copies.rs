@@ -27,9 +27,11 @@ impl Configuration {
     fn reserved_bytes(&self) -> u64 {
         let histories = if self.states(HISTORY_BYTES) { self.served_datasets() } else { 1 };
         let history = self.limits.history_bytes.saturating_mul(2 * histories);
+        // Open streams and waiting events count on top of the budget of clients.
+        let clients = self.limits.client_memory_bytes as u64 / 8 * 13;
         let keys = self.memory_keys();
         let costs = keys.iter().map(|key| key.unit_bytes.saturating_mul(self.number(key.name).unwrap_or(0)));
-        costs.fold(history, u64::saturating_add)
+        costs.fold(history.saturating_add(clients), u64::saturating_add)
     }
 }
 
