@@ -119,14 +119,6 @@ pub(crate) static SUITES: &[Suite] = &[
     short_run(Ci, "upgrade-short", "upgrade -- --writes 10 --longest-write 180 --ttl 30").tools(&[OldServer(PREVIOUS)]),
     Suite::new(Ci, "lint", Command("lint")).programs(INSTALLERS),
     Suite::new(Ci, "simulation-10", Simulation(10)),
-    Suite::new(
-        Ci,
-        "sentinel-simulation",
-        Tests(&[
-            "crates/protocols/sentinel/src/controller/tests/simulation/",
-            "crates/protocols/sentinel/src/controller/tests/stories/sample/",
-        ]),
-    ),
     Suite::new(Ci, "doc-tests", DocumentationTests).builds(&[Full]),
     Suite::new(Ci, "generated-code", Tests(&["crates/testing/protobuf/"])).builds(&[Protobuf]),
     Suite::new(Ci, "site", Command("manual")).programs(&["micromamba", "npm"]),
@@ -165,6 +157,15 @@ pub(crate) static SUITES: &[Suite] = &[
         "crates/frame/resp/",
         "crates/frame/frontend/src/failure_detector",
     ]),
+    Suite::new(
+        Changed,
+        "sentinel-simulation",
+        Tests(&[
+            "crates/protocols/sentinel/src/controller/tests/simulation/",
+            "crates/protocols/sentinel/src/controller/tests/stories/sample/",
+        ]),
+    )
+    .paths(&["crates/protocols/sentinel/", "crates/frame/frontend/src/failure_detector"]),
     clients(Changed, "redis", &["crates/testing/e2e/tests/cluster/redis/"]).tools(&[Redis]).paths(&[
         "crates/protocols/redis/",
         "crates/frame/resp/",
