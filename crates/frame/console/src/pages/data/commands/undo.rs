@@ -4,10 +4,9 @@
 
 use admin::Role;
 use frontend::audit::{Kind, Outcome};
-use frontend::view::Browser;
 use frontend::view::browser::deleted::{self, Span};
 use frontend::view::browser::restore::{Moment, Present, Saved, SavedQuery};
-use frontend::view::browser::{BrowseError, BrowseResult, Caller};
+use frontend::view::browser::{BrowseError, Caller};
 
 use super::messages::DeletionsReply;
 use super::{Failure, Reply, reply};
@@ -35,19 +34,6 @@ fn restorer(place: &Place, sender: &admin::Caller) -> Result<Caller, Failure> {
     with_operators_right(place, sender, place.changing_caller()?)
 }
 
-/// Calls the browser when it is the turn of a scan.
-async fn scan<T: Send + 'static>(
-    place: &Place,
-    call: impl FnOnce(&dyn Browser) -> BrowseResult<T> + Send + 'static,
-) -> BrowseResult<T> {
-    let turn = place.turn().await?;
-    let scanned = place.call(move |browser, _| {
-        let _turn = turn;
-        call(browser)
-    });
-    scanned.await
-}
-
 /// Writes a line of the audit log when an operator begins to read values with its own right.
 fn audit_reading(place: &Place, caller: &Caller, operation: &str, query: &SavedQuery) {
     if caller.sees_all && query.start.is_empty() {
@@ -72,12 +58,12 @@ pub(super) async fn export(place: &Place, sender: &admin::Caller, query: SavedQu
     let caller = with_operators_right(place, sender, place.value_caller()?)?;
     deleted::check(&query)?;
     audit_reading(place, &caller, "export", &query);
-    reply(scan(place, move |browser| browser.current(&caller, &query)).await?)
+    reply(place.scan(move |browser| browser.current(&caller, &query)).await?)
 }
 
 pub(super) async fn groups(place: &Place, sender: &admin::Caller, query: SavedQuery) -> Reply {
     let caller = restorer(place, sender)?;
-    let deletions = scan(place, move |browser| deleted::groups(browser, &caller, &query)).await?;
+    let deletions = place.scan(move |browser| deleted::groups(browser, &caller, &query)).await?;
     let backup = place.context().admin().archive().await.archive.map(|archive| archive.folder);
     reply(DeletionsReply { deletions, backup })
 }
@@ -85,7 +71,7 @@ pub(super) async fn groups(place: &Place, sender: &admin::Caller, query: SavedQu
 pub(super) async fn page(place: &Place, sender: &admin::Caller, span: Span, query: SavedQuery) -> Reply {
     let caller = restorer(place, sender)?;
     audit_reading(place, &caller, "read history", &query);
-    reply(scan(place, move |browser| deleted::page(browser, &caller, span, &query)).await?)
+    reply(place.scan(move |browser| deleted::page(browser, &caller, span, &query)).await?)
 }
 
 pub(super) async fn compare(place: &Place, sender: &admin::Caller, items: Vec<Saved>) -> Reply {
