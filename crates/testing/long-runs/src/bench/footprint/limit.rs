@@ -110,6 +110,10 @@ pub(super) fn run((name, filler, value_bytes): Row, arguments: &Arguments) -> an
         report("mix", &|cluster, _| cluster.mix())?;
     }
     for step in chosen(&arguments.step) {
+        // `--clear-first` needs a finished upgrade.
+        if step == Step::Load && arguments.older.is_some() {
+            continue;
+        }
         report(&name_of(&step), &|cluster, leader| cluster.step(step, leader))?;
     }
     if arguments.older.is_some() {
