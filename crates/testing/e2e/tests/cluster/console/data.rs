@@ -84,8 +84,11 @@ fn an_undo_asks_again_if_an_item_that_was_to_stay_is_deleted_meanwhile() {
         etcd(command);
     }
     let operator = operator(&ensemble, "m1");
-    let undo =
-        between(&operator.wait_for(&format!("restore-folder?{FOLDER}"), "/app/a"), "class=\"undo\" href=\"", "\"");
+    let undo = between(
+        &operator.wait_for("restore-folder?protocol=etcd&collection=keys&folder=/app/", "/app/a"),
+        "class=\"undo\" href=\"",
+        "\"",
+    );
     let preview = operator.wait_for(&undo, "kept=1");
     etcd("del /app/b");
 
