@@ -244,6 +244,8 @@ fn the_console_of_translated_nacos_servers_hears_all_members_and_is_linked() {
     wait_until("the link", || admin::get(&servers[0], "/nacos").is_ok_and(|(_, page)| page.contains(&link)));
     wait_until("an overview with all members", || {
         let (_, page) = admin::get(&format!("{host}:17281"), "/console/overview").unwrap();
+        // This attribute has the text for a lost connection to the page's own member.
+        let page = page.replace("data-silent=", "");
         page.contains("One voter can fail")
             && ["silent", "no answer", "is an operator"].iter().all(|word| !page.contains(word))
     });
