@@ -39,6 +39,11 @@ pub(crate) fn kubernetes(root: &Path, without_chart: bool) -> anyhow::Result<Exi
     trial(root, "chart", &[])
 }
 
+/// `cargo xtask kubernetes --newest`: the newest API server with its data in Conclave.
+pub(crate) fn newest_kubernetes(root: &Path) -> anyhow::Result<ExitCode> {
+    run(root, built(root, "kubernetes")?.env("CONCLAVE_KUBERNETES", pinned::kubernetes::newest(root)?))
+}
+
 /// `cargo xtask systems`: the runner in `systems`, which calls this program again to install packages.
 pub(crate) fn systems(root: &Path, arguments: &[OsString]) -> anyhow::Result<ExitCode> {
     let mut runner = Command::new("python3");
@@ -160,10 +165,12 @@ pub(crate) fn with_peers(root: &Path, program: &str) -> anyhow::Result<Command> 
             run_it.env("CONCLAVE_VALKEY", pinned::redis::server(root, pinned::redis::VALKEY)?)
         }
         "h2spec" => run_it.env("CONCLAVE_H2SPEC", pinned::h2spec(root)?),
-        "kubernetes" => run_it.env("CONCLAVE_KUBERNETES", pinned::kubernetes(root)?),
+        "kubernetes" => run_it.env("CONCLAVE_KUBERNETES", pinned::kubernetes::oldest(root)?),
         "chart" => {
-            run_it.env("CONCLAVE_KUBERNETES", pinned::kubernetes(root)?).env("CONCLAVE_HELM", pinned::helm(root, 4)?);
-            run_it.env("CONCLAVE_KUBERNETES_NODE", pinned::kubernetes_node(root)?);
+            run_it
+                .env("CONCLAVE_KUBERNETES", pinned::kubernetes::oldest(root)?)
+                .env("CONCLAVE_HELM", pinned::helm(root, 4)?);
+            run_it.env("CONCLAVE_KUBERNETES_NODE", pinned::kubernetes::node(root)?);
             run_it.env("CONCLAVE_CONTAINERD", pinned::debian::CONTAINERD.unpack(root)?.join("usr/bin"));
             run_it.env("CONCLAVE_WEED", pinned::seaweedfs(root)?)
         }

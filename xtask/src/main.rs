@@ -145,6 +145,9 @@ enum Command {
         /// Leave out the run of the chart
         #[arg(long)]
         without_chart: bool,
+        /// Take the newest release in place of the oldest, without the chart. The first run builds it from its Go modules
+        #[arg(long, conflicts_with = "lists")]
+        newest: bool,
         /// Run only the last step: this number of lists under 32 writers, of which none may hold an object newer than itself
         #[arg(long, value_parser = clap::value_parser!(u64).range(1..))]
         lists: Option<u64>,
@@ -247,7 +250,8 @@ fn main() -> ExitCode {
         Command::Kubernetes { lists: Some(count), .. } => {
             long::trial(&root(), "kubernetes", &["--lists".into(), count.to_string().into()])
         }
-        Command::Kubernetes { without_chart, lists: None } => long::kubernetes(&root(), without_chart),
+        Command::Kubernetes { newest: true, .. } => long::newest_kubernetes(&root()),
+        Command::Kubernetes { without_chart, .. } => long::kubernetes(&root(), without_chart),
         Command::Chart { arguments } => long::trial(&root(), "chart", &arguments),
         Command::Clickhouse => long::clickhouse(&root()),
         Command::Systems { arguments } => long::systems(&root(), &arguments),

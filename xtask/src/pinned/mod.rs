@@ -3,6 +3,7 @@
 
 pub(crate) mod debian;
 pub(crate) mod eureka;
+pub(crate) mod kubernetes;
 pub(crate) mod nacos;
 pub(crate) mod on_demand;
 pub(crate) mod placement;
@@ -126,10 +127,6 @@ const CLICKHOUSE: &str = "--no-deps chdb-core==26.9.0";
 
 const RUFF: &str = "ruff==0.17.5";
 const MYPY: &str = "mypy==2.5.0";
-
-const KUBERNETES: [&str; 2] = ["kubernetes-server=1.34.3", "kubernetes-client=1.34.3"];
-
-const KUBERNETES_NODE: [&str; 3] = ["runc=1.4.1", "cni-plugins=1.3.0", "coredns=1.8.4"];
 
 /// h2spec has no `go.mod`, so the modules that it is built from are pinned here.
 const H2SPEC: [&str; 4] = [
@@ -354,16 +351,6 @@ fn project(wanted: &[(&str, &str, &str)]) -> String {
          <dependencies>\n{}</dependencies></project>\n",
         wanted.iter().map(dependency).collect::<String>()
     )
-}
-
-/// The folder with the servers of Kubernetes, the kubelet and kubectl.
-pub(crate) fn kubernetes(root: &Path) -> anyhow::Result<PathBuf> {
-    conda(&folder(root).join("kubernetes"), &KUBERNETES)
-}
-
-/// The folder with runc and CoreDNS. The network plugins are in `lib/cni` beside it.
-pub(crate) fn kubernetes_node(root: &Path) -> anyhow::Result<PathBuf> {
-    conda(&folder(root).join("kubernetes-node"), &KUBERNETES_NODE)
 }
 
 /// The program of SeaweedFS, a server of S3.

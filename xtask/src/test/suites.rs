@@ -378,6 +378,7 @@ pub(crate) static SUITES: &[Suite] = &[
     long_run("upgrade", "upgrade"),
     long_run("all-clients", "clients"),
     long_run("kubernetes", "kubernetes --without-chart"),
+    long_run("kubernetes-newest", "kubernetes --newest"),
     long_run("kubernetes-lists", "kubernetes --lists 100000"),
     long_run("robustness", "robustness --rounds 200").with_root(),
     long_run("clickhouse", "clickhouse"),
