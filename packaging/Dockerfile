@@ -1,4 +1,4 @@
-# The image. In the root of the repository: docker build --file packaging/Dockerfile --tag localhost/conclave:0.3.0 .
+# The image. In the root of the repository: docker build --file packaging/Dockerfile --tag localhost/conclave:0.4.0 .
 # It runs one member with the mounted /etc/conclave/conclave.toml, or a test cluster if CONCLAVE_DEV_HOST is set: see compose.yaml.
 # Its data belongs into /var/lib/conclave. Any user may write to that folder, so the image runs under any user ID.
 # `cargo xtask package image` needs no Docker. It takes ENV, USER, VOLUME, EXPOSE, ENTRYPOINT and CMD from the last stage.

@@ -1,7 +1,7 @@
 # One member for development and tests. Its protocols have no login: do not publish their ports beyond this machine.
 services:
   conclave:
-    image: localhost/conclave:0.3.0
+    image: localhost/conclave:0.4.0
     environment:
       CONCLAVE_DEV_HOST: 0.0.0.0
       CONCLAVE_DEV_ADVERTISE: conclave

@@ -267,7 +267,7 @@ spec:
         - { topologyKey: topology.kubernetes.io/zone, maxSkew: 1, whenUnsatisfiable: ScheduleAnyway, labelSelector: { matchLabels: { app: conclave } } }
       containers:
         - name: conclave
-          image: "registry.invalid/conclave:0.3.0"
+          image: "registry.invalid/conclave:0.4.0"
           imagePullPolicy: IfNotPresent
           securityContext: { allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: { drop: [ALL] } }
           terminationMessagePolicy: FallbackToLogsOnError
@@ -397,7 +397,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: conclave
-          image: "registry.invalid/conclave:0.3.0"
+          image: "registry.invalid/conclave:0.4.0"
           imagePullPolicy: IfNotPresent
           securityContext: { allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: { drop: [ALL] } }
           terminationMessagePolicy: FallbackToLogsOnError
@@ -454,7 +454,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: conclave
-          image: "registry.invalid/conclave:0.3.0"
+          image: "registry.invalid/conclave:0.4.0"
           imagePullPolicy: IfNotPresent
           securityContext: { allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: { drop: [ALL] } }
           terminationMessagePolicy: FallbackToLogsOnError

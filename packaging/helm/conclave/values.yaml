@@ -3,7 +3,7 @@
 image:
   # Push the image of a release, or that of packaging/Dockerfile, to your registry. No registry can have this default name.
   repository: registry.invalid/conclave
-  # Default: the chart's appVersion. A digest may follow, as in 0.3.0@sha256:….
+  # Default: the chart's appVersion. A digest may follow, as in 0.4.0@sha256:….
   tag: ""
   pullPolicy: IfNotPresent
   # Names of Secrets.
