@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use admin::client::{HttpError, get_json_slow, order};
 use clap::{ArgMatches, FromArgMatches as _};
-use frontend::live::load;
+use frontend::migration::live::load;
 use frontend::{AdminClient, AdminError, BoxFuture, CommandError, RunAdminCommand};
 use serde_json::Value;
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Error, bail};
 use frontend::FrontEnd;
-use frontend::live::{Stage, import_status};
+use frontend::migration::live::{Stage, import_status};
 use node::{Handle, ProtocolId, View};
 use tokio::time::sleep;
 use tracing::info;

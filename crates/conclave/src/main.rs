@@ -280,7 +280,9 @@ fn runtime() -> anyhow::Result<tokio::runtime::Runtime> {
 
 fn runtime_within(limits: &scopes::ClientLimits) -> anyhow::Result<tokio::runtime::Runtime> {
     let mut builder = tokio::runtime::Builder::new_multi_thread();
-    builder.worker_threads(limits.workers()).max_blocking_threads(frontend::scoped_runtime::BLOCKING_THREADS);
+    builder
+        .worker_threads(limits.workers())
+        .max_blocking_threads(frontend::isolation::scoped_runtime::BLOCKING_THREADS);
     builder.enable_all().build().context("cannot start the network threads")
 }
 

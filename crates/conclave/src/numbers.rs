@@ -1,6 +1,6 @@
 //! The protocol and table numbers that data folders and backups hold. They never change, so this list only grows.
 //!
-//! `frontend::register` has the rules for new numbers.
+//! `frontend::definition::register` has the rules for new numbers.
 
 use crate::protocols;
 
@@ -66,7 +66,7 @@ const PINNED: &str = "\
 
 #[test]
 fn the_numbers_of_all_protocols_follow_the_register() {
-    assert_eq!(frontend::register::check(&protocols::all()), Ok(()));
+    assert_eq!(frontend::definition::register::check(&protocols::all()), Ok(()));
 }
 
 #[test]

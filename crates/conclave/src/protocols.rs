@@ -4,8 +4,8 @@
 
 use std::sync::Arc;
 
-use frontend::live::LiveImport;
-use frontend::live::load::Guarded;
+use frontend::migration::live::LiveImport;
+use frontend::migration::live::load::Guarded;
 use frontend::{CommandError, Component, Dataset, FrontEnd, Service, shared_protocols};
 
 /// All protocols, in the order in which people read of them.

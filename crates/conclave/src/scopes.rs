@@ -4,8 +4,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use frontend::credentials::LoginLimit;
-use frontend::{ConnectionBudget, FrontEnd, Scope, Service, unreachable_clients, wait_for_shutdown};
+use frontend::security::credentials::LoginLimit;
+use frontend::{ConnectionBudget, FrontEnd, Scope, Service, liveness::unreachable_clients, wait_for_shutdown};
 use node::{FileBudget, Handle, ProtocolId};
 use tokio::sync::watch::Receiver;
 

@@ -85,7 +85,7 @@ pub(crate) async fn run(arguments: Arguments, loaded: config::Loaded) -> anyhow:
     let configuration = Arc::new(loaded.configuration);
     crate::take_over::check_fence(&configuration.data_folder())?;
     info!("{}", configuration.sizing());
-    let _audit = frontend::audit::start(&configuration.audit, &configuration.base, &configuration.member)
+    let _audit = frontend::security::audit::start(&configuration.audit, &configuration.base, &configuration.member)
         .map_err(anyhow::Error::msg)?;
     let scopes = Arc::new(Scopes::new(&configuration));
     panics::contain(Arc::clone(&scopes));
@@ -203,10 +203,12 @@ async fn start(
 
     let protocols = FRONT_ENDS.iter().map(|front_end| (front_end.protocol)(configuration.protocols.of(front_end)));
     let protocols = with_imports(protocols.collect());
-    frontend::register::check(&protocols).context("the protocols of this program do not fit together")?;
+    frontend::definition::register::check(&protocols).context("the protocols of this program do not fit together")?;
     #[cfg(debug_assertions)]
-    let protocols: Vec<_> =
-        protocols.iter().map(|one| frontend::faults::with_decision_fault(one, scopes.of(one.id()))).collect();
+    let protocols: Vec<_> = protocols
+        .iter()
+        .map(|one| frontend::isolation::faults::with_decision_fault(one, scopes.of(one.id())))
+        .collect();
     let options = node::Options { encryption, ..configuration.node_options() };
     backup::begin_at(configuration.first_revision, &options, &protocols)
         .with_context(|| format!("cannot apply first_revision to data folder {}", options.data.display()))?;

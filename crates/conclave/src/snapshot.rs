@@ -16,8 +16,8 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, bail, ensure};
 use backup::{Backup, Outline};
-use frontend::live::Standings;
-use frontend::live::load::finish_in_backup;
+use frontend::migration::live::Standings;
+use frontend::migration::live::load::finish_in_backup;
 
 use self::memory_guard::MemoryGuard;
 use self::origin::unfinished_imports;

@@ -9,9 +9,9 @@ use std::time::{Duration, Instant};
 
 use admin::{Admin, Registration};
 use anyhow::{Context as _, Error};
-use frontend::access::Surroundings;
-use frontend::live::load;
-use frontend::scoped_runtime::ScopedRuntime;
+use frontend::isolation::scoped_runtime::ScopedRuntime;
+use frontend::migration::live::load;
+use frontend::security::access::Surroundings;
 use frontend::{
     Component, ListenError, OpenContext, OpenedFrontEnd, Scope, Service, ServiceContext, Serving, is_stopping,
     wait_for_shutdown,
@@ -142,7 +142,7 @@ impl Supervisor {
             listening.await.with_context(|| format!("cannot serve {}", self.scope.name))??;
         let registration = self.admin.register(self.scope.name, view, pages, threads.handle());
         #[cfg(debug_assertions)]
-        let work = frontend::faults::with_serving_fault(work, Arc::clone(&self.scope));
+        let work = frontend::isolation::faults::with_serving_fault(work, Arc::clone(&self.scope));
         Ok(Some(Server { task: threads.handle().spawn(work), _registration: registration, _threads: threads, member }))
     }
 

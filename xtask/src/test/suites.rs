@@ -155,7 +155,7 @@ pub(crate) static SUITES: &[Suite] = &[
     clients(Changed, "sentinel", &["crates/testing/e2e/tests/cluster/sentinel/"]).tools(&[Redis, Utilities]).paths(&[
         "crates/protocols/sentinel/",
         "crates/frame/resp/",
-        "crates/frame/frontend/src/failure_detector",
+        "crates/frame/frontend/src/liveness/failure_detector",
     ]),
     Suite::new(
         Changed,
@@ -165,7 +165,7 @@ pub(crate) static SUITES: &[Suite] = &[
             "crates/protocols/sentinel/src/controller/tests/stories/sample/",
         ]),
     )
-    .paths(&["crates/protocols/sentinel/", "crates/frame/frontend/src/failure_detector"]),
+    .paths(&["crates/protocols/sentinel/", "crates/frame/frontend/src/liveness/failure_detector"]),
     clients(Changed, "redis", &["crates/testing/e2e/tests/cluster/redis/"]).tools(&[Redis]).paths(&[
         "crates/protocols/redis/",
         "crates/frame/resp/",
@@ -194,7 +194,7 @@ pub(crate) static SUITES: &[Suite] = &[
     .paths(&[
         "crates/base/external-sort/",
         "crates/formats/",
-        "crates/frame/frontend/src/live/",
+        "crates/frame/frontend/src/migration/live/",
         "crates/protocols/etcd/src/migration/",
         "crates/protocols/zookeeper/src/migration/",
         "crates/conclave/src/deferred_start.rs",
@@ -206,7 +206,7 @@ pub(crate) static SUITES: &[Suite] = &[
     clients(Changed, "rehearsals", &["crates/testing/e2e/tests/cluster/rehearsals/"])
         .tools(&[Etcd, Eureka, Kafka, Redis, RocketMq, ZooKeeper])
         .paths(&[
-            "crates/frame/frontend/src/live/",
+            "crates/frame/frontend/src/migration/live/",
             "crates/protocols/etcd/src/migration/",
             "crates/protocols/eureka/",
             "crates/protocols/kafka/src/migration/",

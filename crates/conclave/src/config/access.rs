@@ -3,7 +3,7 @@
 use admin::{AccessOptions, PortAccess, Role};
 use anyhow::Context as _;
 use frontend::TlsFiles;
-use frontend::access::{Exposure, Protection};
+use frontend::security::access::{Exposure, Protection};
 use node::View;
 
 use super::bypasses::are_loopback;

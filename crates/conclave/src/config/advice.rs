@@ -74,7 +74,7 @@ pub(super) fn contradictions(configuration: &Configuration) -> Vec<String> {
         found.push(format!("{missing} is missing: [tls] requires tls.certificate and tls.key"));
     }
 
-    if configuration.audit.level == frontend::audit::Level::Writes && configuration.audit.file.is_none() {
+    if configuration.audit.level == frontend::security::audit::Level::Writes && configuration.audit.file.is_none() {
         found.push("audit.file is missing: audit.level = \"writes\" requires it, because its lines would flood the member's log".to_owned());
     }
 

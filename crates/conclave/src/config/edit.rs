@@ -7,7 +7,7 @@ use std::ops::Range;
 
 use anyhow::Context as _;
 use frontend::FrontEnd;
-use frontend::access::Setup;
+use frontend::security::access::Setup;
 use plumbing::address::host_part;
 use settings::translation::Address;
 use toml::Spanned;

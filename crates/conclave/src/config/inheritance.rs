@@ -1,6 +1,6 @@
 //! Keys whose defaults follow from other sections: the files of `[tls]`, and the right to change members. Knows keys by their endings.
 
-use frontend::access::Protection;
+use frontend::security::access::Protection;
 
 use super::{Configuration, Keyed as _};
 use crate::protocols::FRONT_ENDS;

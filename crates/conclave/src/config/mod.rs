@@ -74,7 +74,7 @@ pub(crate) struct Configuration {
     /// Named operators and readers.
     pub(crate) accounts: admin::AccountFiles,
     /// The audit log.
-    pub(crate) audit: frontend::audit::Settings,
+    pub(crate) audit: frontend::security::audit::Settings,
     /// The files that listeners inherit.
     pub(crate) tls: TlsFiles,
     /// What connections between members are encrypted by. That clients are optional means that members need not encrypt.

@@ -1,7 +1,7 @@
 //! Checks for settings that let more clients in than they seem to. Knows the protocols' keys by their endings.
 
 use admin::{PortAccess, Role};
-use frontend::credentials::Proxies;
+use frontend::security::credentials::Proxies;
 use tls::Bundle;
 
 use super::{ADMIN, Configuration, PEER};

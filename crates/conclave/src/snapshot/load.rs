@@ -9,7 +9,7 @@ use admin::LoadReport;
 use admin::client::get_json_slow;
 use anyhow::{Context as _, Error, bail, ensure};
 use frontend::Dataset;
-use frontend::live::load::{self, DataUsage, Loaded, Mode, Source};
+use frontend::migration::live::load::{self, DataUsage, Loaded, Mode, Source};
 
 use super::progress::ProgressBar;
 use super::room::{Room, find_room};

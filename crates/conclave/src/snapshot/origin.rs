@@ -7,8 +7,8 @@ use std::path::Path;
 
 use anyhow::bail;
 use backup::State;
-use frontend::live::load::is_cleared;
-use frontend::live::{Stage, import_status};
+use frontend::migration::live::load::is_cleared;
+use frontend::migration::live::{Stage, import_status};
 use node::{LOG_FOLDER, SNAPSHOT_FOLDER};
 use settings::archive;
 

@@ -2,7 +2,7 @@
 
 use std::io::IsTerminal as _;
 
-use frontend::live::load::Progress;
+use frontend::migration::live::load::Progress;
 
 use crate::terminal;
 

@@ -2,7 +2,7 @@
 
 use admin::LoadReport;
 use anyhow::{bail, ensure};
-use frontend::live::load::{DataUsage, Source, staged_bytes};
+use frontend::migration::live::load::{DataUsage, Source, staged_bytes};
 
 /// Where the rows of a load fit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

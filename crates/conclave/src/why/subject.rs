@@ -11,7 +11,7 @@ use admin::client::{HttpError, get_json_slow};
 use admin::source::Source;
 use admin::time_format::date_and_time;
 use anyhow::{Context as _, anyhow, bail};
-use frontend::why::{FORMS_HEADING, MAX_SUBJECT_BYTES, WhyResponse, subject_forms};
+use frontend::explain::why::{FORMS_HEADING, MAX_SUBJECT_BYTES, WhyResponse, subject_forms};
 use frontend::{Component, Explanation, ProtocolEvent};
 use hyper::StatusCode;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};

@@ -7,7 +7,7 @@ use axum::middleware::{Next, from_fn, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Router};
 use frontend::Pages;
-use frontend::audit::{Audit, Kind, Outcome};
+use frontend::security::audit::{Audit, Kind, Outcome};
 
 use crate::Caller;
 use crate::host_check::{self, Hosts};

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::path::{Path, PathBuf};
 
-use frontend::credentials::UserFile;
+use frontend::security::credentials::UserFile;
 use serde::{Deserialize, Serialize};
 
 use crate::Role;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use axum::extract::State;
 use axum::response::Json;
-use frontend::audit::RecentLines;
+use frontend::security::audit::RecentLines;
 use serde::{Deserialize, Serialize};
 
 use crate::{Admin, Shared};
@@ -27,7 +27,7 @@ impl AuditReport {
         AuditReport {
             member: admin.member().to_owned(),
             started_unix_milliseconds: admin.started_unix_milliseconds(),
-            recent: frontend::audit::recent(),
+            recent: frontend::security::audit::recent(),
         }
     }
 }

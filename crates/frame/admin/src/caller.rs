@@ -9,7 +9,7 @@ use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse as _, Response};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use frontend::audit::{Audit, Kind, Outcome};
+use frontend::security::audit::{Audit, Kind, Outcome};
 
 use crate::{ADMIN, Account, Admin, Role};
 

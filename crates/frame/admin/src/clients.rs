@@ -69,7 +69,7 @@ impl ClientsReport {
         }
         let import = &admin.import_scope;
         let usage = Usage { panics: import.panic_count(), ..Usage::default() };
-        clients.insert(import.name, with_work(frontend::live::PROTOCOL, usage));
+        clients.insert(import.name, with_work(frontend::migration::live::PROTOCOL, usage));
 
         // The admin address charges the share of the member's first handle, which belongs to no protocol.
         clients.insert(ADMIN, with_memory(ProtocolId(0), of_port(&admin.connections)));

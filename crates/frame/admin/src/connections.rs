@@ -11,7 +11,7 @@ use axum::body::{Body, Bytes, HttpBody as _, to_bytes};
 use axum::http::request::Parts;
 use axum::http::{Request, StatusCode};
 use axum::response::{IntoResponse as _, Response};
-use frontend::audit::{Audit, Kind, Outcome};
+use frontend::security::audit::{Audit, Kind, Outcome};
 use frontend::wait_for_shutdown;
 use http_body_util::{BodyExt as _, Collected, Limited};
 use hyper::body::Incoming;

@@ -27,7 +27,7 @@ pub(crate) async fn crash(site: String) -> Response {
     }
 }
 
-/// The body is `PROTOCOL:SITE` with a site of [`frontend::faults::Faults`], or `member:task`. The site `threads` blocks them instead.
+/// The body is `PROTOCOL:SITE` with a site of [`frontend::isolation::faults::Faults`], or `member:task`. The site `threads` blocks them instead.
 pub(crate) async fn panic(State(shared): State<Arc<Shared>>, site: String) -> StatusCode {
     assert!(site != "member:task", "a test asked for this panic");
     let (name, site) = site.split_once(':').unwrap_or_default();

@@ -7,8 +7,8 @@ use axum::body::to_bytes;
 use axum::extract::{Request, State};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Json, Response};
-use frontend::audit::{Audit, Kind};
-use frontend::live::{self, Stage, import_status, refusal};
+use frontend::migration::live::{self, Stage, import_status, refusal};
+use frontend::security::audit::{Audit, Kind};
 use node::{Reason, StreamId};
 use serde::{Deserialize, Serialize};
 

@@ -8,7 +8,7 @@ use axum::Extension;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse as _, Json, Response};
-use frontend::audit::{Kind, Outcome};
+use frontend::security::audit::{Kind, Outcome};
 use node::join::{JoinAnswer, JoinRequest, cluster_mismatch};
 use node::{Handle, MemberAddress, NodeId};
 use serde::{Deserialize, Serialize};

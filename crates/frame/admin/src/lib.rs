@@ -88,7 +88,7 @@ use std::time::Duration;
 
 use axum::http::StatusCode;
 use axum::response::{IntoResponse as _, Response};
-use frontend::credentials::LoginLimit;
+use frontend::security::credentials::LoginLimit;
 use frontend::{Pages, ProtocolView, Scope};
 use node::{Encryption, FileBudget, Handle, Running, Slots, Status};
 use tokio::net::TcpListener;

@@ -7,8 +7,8 @@ use axum::body::Bytes;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Json, Response};
-use frontend::live::load::{DataUsage, beyond_quota, freed_bytes, refill_limit_bytes};
-use frontend::live::refusal;
+use frontend::migration::live::load::{DataUsage, beyond_quota, freed_bytes, refill_limit_bytes};
+use frontend::migration::live::refusal;
 use node::{Handle, ProtocolId, Reason, StreamId};
 use serde::{Deserialize, Serialize};
 

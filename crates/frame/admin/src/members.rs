@@ -8,7 +8,7 @@ use axum::Extension;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Json, Response};
-use frontend::audit::Kind;
+use frontend::security::audit::Kind;
 use node::{Handle, MemberAddress, Members, MembershipChange, NodeId};
 use serde::{Deserialize, Serialize};
 

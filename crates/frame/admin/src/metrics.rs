@@ -7,7 +7,7 @@ use axum::extract::State;
 use axum::http::header;
 use axum::response::{IntoResponse as _, Response};
 use frontend::MetricsPage;
-use frontend::metrics::label;
+use frontend::view::metrics::label;
 use node::{MemberRole, Status};
 
 use crate::clients::{ClientsReport, Usage};

@@ -10,7 +10,7 @@ use axum::extract::{Request, State};
 use axum::http::StatusCode;
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
-use frontend::scoped_runtime::ScopedRuntime;
+use frontend::isolation::scoped_runtime::ScopedRuntime;
 use frontend::view::{Browser, ResourceKind};
 use frontend::{Component, FrontEnd, ProtocolView, Scope, Service};
 use node::ProtocolId;

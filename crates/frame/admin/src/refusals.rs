@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 use std::time::Instant;
 
-use frontend::connection_budget;
+use frontend::ports::connection_budget;
 use frontend::view::Problem;
 use node::{Handle, LimitRefusal};
 

@@ -121,7 +121,7 @@ fn explanations(shared: &Shared) -> Router {
         let start = format!("{LOCAL_SENTENCE}{}: ", admin.member);
         let explain_local =
             move |subject: &str| served.explain_local(subject).iter().map(|line| format!("{start}{line}")).collect();
-        let route = frontend::why::route(slot.component, move || admin.handle.get().cloned(), explain_local);
+        let route = frontend::explain::why::route(slot.component, move || admin.handle.get().cloned(), explain_local);
         all.merge(slot.in_scope(route))
     })
 }
@@ -147,7 +147,7 @@ async fn index(State(shared): State<Arc<Shared>>) -> String {
     let mut line = |path: &str, about: &str| {
         let _ = writeln!(index, "  {path:<16} {about}");
     };
-    let (path, about) = frontend::why::INDEX.trim().split_once("  ").unwrap_or_default();
+    let (path, about) = frontend::explain::why::INDEX.trim().split_once("  ").unwrap_or_default();
     line(path, about.trim());
     for (path, about) in shared.mount.iter().flat_map(|mount| mount.index()) {
         line(path, about);

@@ -8,10 +8,10 @@ use axum::extract::{Path, Query, State};
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Json, Response};
 use data_encoding::{HEXLOWER, HEXLOWER_PERMISSIVE};
-use frontend::failure_detector::leader_cannot_reach;
-use frontend::live::{Stage, import_status};
+use frontend::liveness::failure_detector::leader_cannot_reach;
+use frontend::migration::live::{Stage, import_status};
 use frontend::view::{Item, Page, Problem, ResourceKind, Summary};
-use frontend::{MetricsPage, ProtocolView, audit, credentials};
+use frontend::{MetricsPage, ProtocolView, security::audit, security::credentials};
 use node::Handle;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
@@ -168,7 +168,10 @@ fn awaits_import(member: &Handle, slot: &ProtocolSlot) -> bool {
 fn cleared(member: &Handle, slot: &ProtocolSlot) -> Option<&'static str> {
     let datasets = frontend::datasets(&[slot.protocol.as_ref()?.front_end]);
     let view = member.view();
-    datasets.iter().find(|data| frontend::live::load::is_cleared(&view, data.protocol.id())).map(|data| data.name)
+    datasets
+        .iter()
+        .find(|data| frontend::migration::live::load::is_cleared(&view, data.protocol.id()))
+        .map(|data| data.name)
 }
 
 fn unfinished_load(name: &str) -> Summary {
@@ -252,7 +255,7 @@ pub(crate) async fn metrics(State(shared): State<Arc<Shared>>, Path(name): Path<
         page.into_text()
     };
     let text = find(&shared.admin, &name)?.server()?.call(write).await?;
-    Ok(([(header::CONTENT_TYPE, frontend::metrics::CONTENT_TYPE)], text).into_response())
+    Ok(([(header::CONTENT_TYPE, frontend::view::metrics::CONTENT_TYPE)], text).into_response())
 }
 
 pub(crate) async fn clients(

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use admin::{Admin, Mount};
 use anyhow::Context as _;
-use frontend::credentials::Proxies;
-use frontend::scoped_runtime::ScopedRuntime;
+use frontend::isolation::scoped_runtime::ScopedRuntime;
+use frontend::security::credentials::Proxies;
 use frontend::{ConnectionBudget, Scope};
 use tokio::sync::{Semaphore, watch};
 

@@ -18,7 +18,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use admin::{Admin, Role};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, Method};
-use frontend::audit::{Audit, Kind, Outcome};
+use frontend::security::audit::{Audit, Kind, Outcome};
 use frontend::view::browser::{BrowseError, BrowseErrorKind, Caller};
 use tracing::{info, warn};
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use frontend::TlsFiles;
-use frontend::credentials::Proxies;
+use frontend::security::credentials::Proxies;
 
 /// The features of the console that are on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

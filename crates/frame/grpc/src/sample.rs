@@ -1,9 +1,9 @@
-//! The client's side of HTTP/2, as far as the sample requests of a protocol need it (`frontend::sample`). Knows no socket and no method.
+//! The client's side of HTTP/2, as far as the sample requests of a protocol need it (`frontend::definition::sample`). Knows no socket and no method.
 
 use std::collections::{BTreeMap, VecDeque};
 
 use bytes::{Buf as _, BufMut as _, Bytes};
-use frontend::sample::{SampleAnswer, put_with_length};
+use frontend::definition::sample::{SampleAnswer, put_with_length};
 use http2::PREFACE;
 
 use crate::message::PREFIX;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use frontend::audit::{self, Audit};
+use frontend::security::audit::{self, Audit};
 use node::{Failure, Handle, Interest, Mailbox, Operation, StreamId, View};
 use prost::Message as _;
 

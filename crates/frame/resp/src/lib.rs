@@ -31,7 +31,7 @@ mod write;
 #[doc(hidden)]
 pub use ::settings as keys;
 pub use errors::{ProtocolError, printable};
-pub use frontend::credentials::Password;
+pub use frontend::security::credentials::Password;
 pub use glob::glob_matches;
 pub use inline::words as inline_words;
 pub use number::{format_double, parse_integer};

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use frontend::access::{AccessRules, Exposure, Protection, Setup};
+use frontend::security::access::{AccessRules, Exposure, Protection, Setup};
 use frontend::{
     CLIENT_PORT, CommandError, Description, FrontEnd, ImportRules, Listen, ListenError, NamedPort, OpenContext,
     OpenResult, OpenedFrontEnd, Port, ProtocolCommand, Serving, bind, listen_on,

@@ -1,6 +1,6 @@
 //! Sample requests, for the tests that every protocol gets: puts and ranges by gRPC. Knows no socket.
 
-use frontend::sample::{Sample, SampleAnswer, SampleClient, SampleLogin, http_post, sample_value};
+use frontend::definition::sample::{Sample, SampleAnswer, SampleClient, SampleLogin, http_post, sample_value};
 use grpc::sample::{Calls, Received};
 use prost::Message as _;
 

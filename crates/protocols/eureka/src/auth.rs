@@ -6,8 +6,8 @@ use axum::http::HeaderMap;
 use axum::http::header::AUTHORIZATION;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
-use frontend::audit::{Audit, Kind, Outcome};
-use frontend::credentials::Password;
+use frontend::security::audit::{Audit, Kind, Outcome};
+use frontend::security::credentials::Password;
 use node::Meter;
 
 use crate::settings::Settings;

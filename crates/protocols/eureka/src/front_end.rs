@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use frontend::access::{AccessRules, Setup};
+use frontend::security::access::{AccessRules, Setup};
 use frontend::{CLIENT_PORT, Description, Ensemble, FrontEnd, ImportRules, NamedPort, OpenContext, OpenResult};
 use node::{Context, Protocol, ProtocolId};
 use registry::{Clients, Holds};
@@ -51,7 +51,7 @@ pub static FRONT_END: FrontEnd = FrontEnd {
     facts: |_| Vec::new(),
     sample_client: || Box::<crate::sample::Client>::default(),
     page_index: &[(HOLDS.path, "POST lets held instances expire, like `conclave eureka end-hold`")],
-    load_rules: &frontend::live::load::PlainRules,
+    load_rules: &frontend::migration::live::load::PlainRules,
     import: ImportRules::NONE,
 };
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use axum::http::StatusCode;
 use frontend::MetricsPage;
-use frontend::metrics::label;
+use frontend::view::metrics::label;
 use registry::Version;
 use registry::eureka::{self, Scope, Status};
 use state::State;

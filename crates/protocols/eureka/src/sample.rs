@@ -2,7 +2,7 @@
 //!
 //! A key is an application with one instance, and its value the metadata of that instance.
 
-use frontend::sample::{Sample, SampleAnswer, SampleClient, SampleLogin, sample_value};
+use frontend::definition::sample::{Sample, SampleAnswer, SampleClient, SampleLogin, sample_value};
 use memchr::memmem;
 use serde_json::json;
 

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use frontend::access::{AccessRules, Exposure, Setup};
-use frontend::credentials::Password;
+use frontend::security::access::{AccessRules, Exposure, Setup};
+use frontend::security::credentials::Password;
 use frontend::{CLIENT_PORT, Description, FrontEnd, ImportRules, NamedPort, OpenContext, OpenResult};
 use settings::{Section, Values};
 
@@ -31,7 +31,7 @@ pub static FRONT_END: FrontEnd = FrontEnd {
     facts: |_| Vec::new(),
     sample_client: || Box::new(crate::sample::Client),
     page_index: &[],
-    load_rules: &frontend::live::load::PlainRules,
+    load_rules: &frontend::migration::live::load::PlainRules,
     import: ImportRules::NONE,
 };
 

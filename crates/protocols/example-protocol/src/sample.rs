@@ -1,6 +1,6 @@
 //! Sample requests, for the tests that every protocol gets. Knows no socket.
 
-use frontend::sample::{Sample, SampleAnswer, SampleClient, SampleLogin};
+use frontend::definition::sample::{Sample, SampleAnswer, SampleClient, SampleLogin};
 
 /// A client. A counter has no value of free size, so its name has that size.
 pub(crate) struct Client;

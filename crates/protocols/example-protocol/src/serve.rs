@@ -4,8 +4,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
-use frontend::audit::{self, Audit};
-use frontend::credentials::Password;
+use frontend::security::audit::{self, Audit};
+use frontend::security::credentials::Password;
 use frontend::{
     CLIENT_PORT, Closed, Connection, FramedConnection, Incoming, Serving, serve_connections, wait_for_shutdown,
     wait_until_caught_up,

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use frontend::access::{AccessRules, Exposure, Protection, Setup};
+use frontend::security::access::{AccessRules, Exposure, Protection, Setup};
 use frontend::{
     CLIENT_PORT, CommandError, Description, Ensemble, FrontEnd, ImportRules, NamedPort, OpenContext, OpenResult,
     ProtocolCommand,

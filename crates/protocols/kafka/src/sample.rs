@@ -5,7 +5,7 @@
 use std::collections::VecDeque;
 
 use bytes::{BufMut as _, Bytes};
-use frontend::sample::{
+use frontend::definition::sample::{
     Sample, SampleAnswer, SampleClient, SampleLogin, put_with_length, sample_value, take_with_length,
 };
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;

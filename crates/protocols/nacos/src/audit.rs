@@ -1,6 +1,6 @@
 //! The lines of Nacos in the audit log: the names of commands and their subjects. Knows no transport.
 
-use frontend::audit::{self, Audit};
+use frontend::security::audit::{self, Audit};
 use node::Reply;
 use prost::Message as _;
 

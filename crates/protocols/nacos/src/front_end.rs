@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use frontend::access::{AccessRules, Exposure, Protection, Setup};
+use frontend::security::access::{AccessRules, Exposure, Protection, Setup};
 use frontend::{
     CLIENT_PORT, Description, Ensemble, FrontEnd, ImportRules, NamedPort, OpenContext, OpenResult, ProtocolCommand,
 };

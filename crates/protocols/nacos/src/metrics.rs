@@ -6,7 +6,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use frontend::MetricsPage;
-use frontend::metrics::label;
+use frontend::view::metrics::label;
 
 use crate::serve::Shared;
 use crate::tables::CONFIGS;

@@ -2,7 +2,7 @@
 //!
 //! A key with the registry's name as its prefix is a service, and its value the metadata of an ephemeral instance.
 
-use frontend::sample::{Sample, SampleAnswer, SampleClient, SampleLogin, http_post, sample_value};
+use frontend::definition::sample::{Sample, SampleAnswer, SampleClient, SampleLogin, http_post, sample_value};
 use grpc::sample::{Calls, Received};
 use prost::Message as _;
 use serde::Deserialize;

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use frontend::access::{AccessRules, Setup};
+use frontend::security::access::{AccessRules, Setup};
 use frontend::{CLIENT_PORT, Description, FrontEnd, ImportRules, NamedPort, OpenContext, OpenResult};
 use settings::{MIB, MemoryKey, Section, Values};
 

@@ -1,6 +1,6 @@
 //! Sample commands, for the tests that every protocol gets. Knows no socket.
 
-use frontend::sample::{Sample, SampleAnswer, SampleClient, SampleLogin, sample_value};
+use frontend::definition::sample::{Sample, SampleAnswer, SampleClient, SampleLogin, sample_value};
 use resp::{Value, write_command};
 
 /// A client that stores strings.

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use frontend::access::{AccessRules, Setup};
+use frontend::security::access::{AccessRules, Setup};
 use frontend::{
     AcceptOptions, CLIENT_PORT, CommandError, Description, Ensemble, FrontEnd, ImportRules, ListenError, NamedPort,
     OpenContext, OpenResult, OpenedFrontEnd, Port, ProtocolCommand, Serving, listen_on,

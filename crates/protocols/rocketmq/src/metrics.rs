@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use frontend::MetricsPage;
-use frontend::metrics::label;
+use frontend::view::metrics::label;
 
 use crate::serve::Shared;
 use crate::tables;

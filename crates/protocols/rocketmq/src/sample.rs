@@ -1,7 +1,9 @@
 //! Sample requests, for the tests that every protocol gets: a value is a key-value setting. Knows no socket.
 
 use bytes::BufMut as _;
-use frontend::sample::{Sample, SampleAnswer, SampleClient, put_with_length, sample_value, take_with_length};
+use frontend::definition::sample::{
+    Sample, SampleAnswer, SampleClient, put_with_length, sample_value, take_with_length,
+};
 use serde::Deserialize;
 
 use crate::error::code;

@@ -3,7 +3,7 @@
 use std::sync::atomic::Ordering;
 
 use frontend::MetricsPage;
-use frontend::metrics::label;
+use frontend::view::metrics::label;
 
 use crate::controller::{Mode, Topology};
 use crate::serve::Shared;

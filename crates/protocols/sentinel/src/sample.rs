@@ -1,6 +1,6 @@
 //! Sample requests, for the tests that every protocol gets. Knows no socket.
 
-use frontend::sample::{Sample, SampleAnswer, SampleClient, SampleLogin};
+use frontend::definition::sample::{Sample, SampleAnswer, SampleClient, SampleLogin};
 use resp::{Value, write_command};
 
 /// A client. A set has no value of free size, so its name has that size. Its master has port 0, to which no member connects.

@@ -3,8 +3,8 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use frontend::access::{AccessRules, Exposure, Protection, Setup};
-use frontend::credentials::Reloaded;
+use frontend::security::access::{AccessRules, Exposure, Protection, Setup};
+use frontend::security::credentials::Reloaded;
 use frontend::{
     CLIENT_PORT, CommandError, Description, FrontEnd, ImportRules, Listen, ListenError, NamedPort, OpenContext,
     OpenResult, OpenedFrontEnd, Port, ProtocolCommand, Serving, TlsPolicy, bind_each, listen_on,

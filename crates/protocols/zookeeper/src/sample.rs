@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use bytes::BufMut as _;
-use frontend::sample::{
+use frontend::definition::sample::{
     Sample, SampleAnswer, SampleClient, SampleLogin, put_with_length, sample_value, take_with_length,
 };
 

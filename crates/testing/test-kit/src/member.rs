@@ -60,7 +60,7 @@ impl Plan {
                     data: base,
                     ports,
                     encrypted_peers,
-                    surroundings: frontend::access::Surroundings::default(),
+                    surroundings: frontend::security::access::Surroundings::default(),
                     console: &[],
                 };
                 opened.push((planned.front_end.open)(opening).await.expect("the settings are valid"));

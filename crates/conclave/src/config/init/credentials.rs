@@ -5,7 +5,7 @@
 use anyhow::{Context as _, bail, ensure};
 use data_encoding::HEXLOWER;
 use frontend::FrontEnd;
-use frontend::access::Setup;
+use frontend::security::access::Setup;
 
 use super::certificates::{Authority, Holder, Pair, is_from};
 use super::folder::{AUTHORITIES, CLIENTS, Folder, REPLACED};
@@ -17,7 +17,7 @@ pub(super) const MEMBERS: &str = "members";
 
 /// 192 random bits. Its characters need no quotes in a URL, a shell or a file of properties.
 pub(crate) fn password() -> anyhow::Result<String> {
-    let secret = frontend::credentials::secret().context("the system has no random numbers")?;
+    let secret = frontend::security::credentials::secret().context("the system has no random numbers")?;
     Ok(HEXLOWER.encode(&secret[..24]))
 }
 

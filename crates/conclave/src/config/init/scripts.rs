@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use admin::shell_word;
 use frontend::FrontEnd;
-use frontend::access::Setup;
+use frontend::security::access::Setup;
 
 use super::folder::{CLIENTS, Folder};
 use super::instance::Instance;

@@ -1,6 +1,6 @@
 //! The keys of the cluster's own access: the roles of the admin address, the certificate that listeners inherit, and the audit log.
 
-use frontend::audit::Level;
+use frontend::security::audit::Level;
 use settings::{GIB, Kind, MIB, Presence, SettingKey, key};
 
 use super::Configuration;

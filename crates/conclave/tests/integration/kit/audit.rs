@@ -4,8 +4,8 @@ use std::path::PathBuf;
 
 use anyhow::{Context as _, ensure};
 use frontend::FrontEnd;
-use frontend::access::Setup;
-use frontend::sample::{SampleAnswer, SampleLogin, sample_value};
+use frontend::definition::sample::{SampleAnswer, SampleLogin, sample_value};
+use frontend::security::access::Setup;
 use serde_json::Value;
 use tempfile::TempDir;
 use test_kit::Wait;

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use anyhow::{Context as _, ensure};
-use frontend::sample::{Sample, SampleAnswer};
+use frontend::definition::sample::{Sample, SampleAnswer};
 use frontend::view::browser::BrowseErrorKind::{Conflict, NotFound};
 use frontend::view::browser::{
     BrowseErrorKind, BrowseResult, Browser, Caller, Change, Collection, Entry, HistoryQuery, Query, Row, RowKind,

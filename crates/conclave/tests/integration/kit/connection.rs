@@ -5,7 +5,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 
 use anyhow::{Context as _, ensure};
 use frontend::FrontEnd;
-use frontend::sample::{Sample, SampleAnswer, SampleClient};
+use frontend::definition::sample::{Sample, SampleAnswer, SampleClient};
 use test_kit::WAIT_TIMEOUT;
 use tokio::io::{AsyncWriteExt as _, Interest};
 use tokio::net::{TcpSocket, TcpStream};

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use anyhow::Context as _;
 use frontend::FrontEnd;
-use frontend::sample::{Sample, SampleAnswer};
+use frontend::definition::sample::{Sample, SampleAnswer};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use test_kit::{MemberProcess, eventually};

@@ -1,7 +1,7 @@
 //! Clients of all protocols give up a write while their member has no leader.
 
 use frontend::FrontEnd;
-use frontend::sample::{Sample, SampleAnswer};
+use frontend::definition::sample::{Sample, SampleAnswer};
 use test_kit::{Cluster, Member, eventually};
 
 use super::connection::Connection;

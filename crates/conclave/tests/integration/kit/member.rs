@@ -5,7 +5,7 @@ use std::process::Command;
 
 use anyhow::{Context as _, ensure};
 use frontend::FrontEnd;
-use frontend::sample::SampleAnswer;
+use frontend::definition::sample::SampleAnswer;
 use serde_json::Value;
 use tempfile::TempDir;
 use test_kit::{MemberProcess, Wait, http_request};

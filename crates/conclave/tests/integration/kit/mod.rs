@@ -1,5 +1,5 @@
 //! The tests that every protocol gets by being in the program's list. In each, clients of one protocol misbehave, and clients of all
-//! protocols are served meanwhile. It knows a protocol only by its sample requests (`frontend::sample`).
+//! protocols are served meanwhile. It knows a protocol only by its sample requests (`frontend::definition::sample`).
 
 mod activity;
 mod audit;
@@ -17,8 +17,8 @@ use std::cell::Cell;
 
 use anyhow::{Context as _, bail, ensure};
 use frontend::FrontEnd;
-use frontend::sample::Sample;
-use frontend::sample::SampleAnswer::{Done, Missing, Refused};
+use frontend::definition::sample::Sample;
+use frontend::definition::sample::SampleAnswer::{Done, Missing, Refused};
 use test_kit::Random;
 
 use self::connection::Connection;

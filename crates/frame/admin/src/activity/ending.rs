@@ -7,7 +7,7 @@ use axum::extract::{Query, State};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse as _, Json, Response};
 use frontend::ProtocolView;
-use frontend::audit::{Kind, Outcome};
+use frontend::security::audit::{Kind, Outcome};
 use frontend::view::Fields;
 use node::Meter;
 use serde::{Deserialize, Serialize};

@@ -4,7 +4,7 @@ use std::net::IpAddr;
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
-use frontend::credentials::Attempts;
+use frontend::security::credentials::Attempts;
 use tokio::sync::Semaphore;
 
 use super::lock;

@@ -10,7 +10,7 @@ use axum::http::{Method, StatusCode};
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::post;
 use axum::{Extension, Json, Router};
-use frontend::audit::{Kind, Outcome};
+use frontend::security::audit::{Kind, Outcome};
 use serde::{Deserialize, Serialize};
 use tracing::info;
 

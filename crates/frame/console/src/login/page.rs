@@ -6,7 +6,7 @@ use std::time::Instant;
 use admin::{Account, Role};
 use axum::http::{Method, StatusCode, header};
 use axum::response::Response;
-use frontend::audit::{Kind, Outcome};
+use frontend::security::audit::{Kind, Outcome};
 use frontend::view::browser::{BrowseErrorKind, Login, secure_console_url};
 use maud::{Markup, html};
 use tracing::{info, warn};

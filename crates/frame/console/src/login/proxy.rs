@@ -3,7 +3,7 @@
 use admin::{Connection, OwnAddress, Role};
 use axum::http::HeaderName;
 use axum::http::request::Parts;
-use frontend::credentials::Proxies;
+use frontend::security::credentials::Proxies;
 
 use crate::Settings;
 

@@ -8,7 +8,7 @@ impl Query {
         if !content_type.starts_with("multipart/form-data") {
             return Query::parse(body);
         }
-        let fields = frontend::multipart::fields(content_type, body).map_while(Result::ok).take(PAIRS_MAX);
+        let fields = frontend::ports::multipart::fields(content_type, body).map_while(Result::ok).take(PAIRS_MAX);
         Query(fields.map_while(|(name, content)| named(name.to_owned(), content.to_vec())).collect())
     }
 }

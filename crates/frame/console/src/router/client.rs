@@ -5,7 +5,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use admin::{Connection, Role};
 use axum::http::request::Parts;
 use axum::http::uri::Authority;
-use frontend::credentials::Proxies;
+use frontend::security::credentials::Proxies;
 
 /// The browser of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

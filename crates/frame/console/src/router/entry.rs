@@ -9,7 +9,7 @@ use axum::http::request::Parts;
 use axum::http::{HeaderName, HeaderValue, Method, StatusCode, Uri, header};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse as _, Redirect, Response};
-use frontend::scoped_runtime::ScopedRuntime;
+use frontend::isolation::scoped_runtime::ScopedRuntime;
 use tokio::task::JoinSet;
 
 use super::{Client, Routes, redirect, site};

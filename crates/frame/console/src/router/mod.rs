@@ -25,7 +25,7 @@ use axum::http::{StatusCode, header};
 use axum::middleware::from_fn_with_state;
 use axum::response::{IntoResponse as _, Redirect, Response};
 use axum::routing::{MethodFilter, on};
-use frontend::{BoxFuture, audit};
+use frontend::{BoxFuture, security::audit};
 
 pub(crate) use client::Client;
 pub(crate) use entry::mount;

@@ -2,7 +2,7 @@
 
 use admin::{Connection, Mount, Role};
 use axum::http::{HeaderMap, Method, header};
-use frontend::scoped_runtime::ScopedRuntime;
+use frontend::isolation::scoped_runtime::ScopedRuntime;
 use frontend::view::browser::Login;
 use tower_service::Service as _;
 

@@ -1,6 +1,6 @@
 //! Answers to `conclave why` about Eureka's applications and instances, from the state and the decision log. Changes nothing.
 
-use frontend::decisions::EXPLAINED_RECORDS;
+use frontend::explain::decisions::EXPLAINED_RECORDS;
 use frontend::{Decision, Explanation, SubjectForm, UnknownSubject};
 use state::State;
 

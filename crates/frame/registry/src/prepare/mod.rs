@@ -20,7 +20,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use frontend::SharedProtocol;
-use frontend::live::load::LoadRules;
+use frontend::migration::live::load::LoadRules;
 use node::{Context, Protocol, ProtocolId};
 use prost::Message;
 use state::{LeaseId, State, TableId, TableSpec, Transaction};

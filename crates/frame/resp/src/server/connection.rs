@@ -5,8 +5,8 @@
 
 use std::pin::pin;
 
-use frontend::audit::{self, Audit};
-use frontend::framed::poll_once;
+use frontend::ports::framed::poll_once;
+use frontend::security::audit::{self, Audit};
 use frontend::{Connection, is_stopping, wait_for_shutdown};
 use node::Charge;
 use tracing::info;

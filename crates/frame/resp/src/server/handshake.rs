@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use frontend::credentials::DEFAULT_USER;
+use frontend::security::credentials::DEFAULT_USER;
 
 use super::connection::Link;
 use super::info::REDIS_VERSION;

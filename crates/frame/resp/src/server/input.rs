@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use frontend::FramedConnection;
-use frontend::framed::READ_BYTES;
+use frontend::ports::framed::READ_BYTES;
 use node::{Charge, Share};
 
 use crate::request::{Scanner, Unreadable, words};

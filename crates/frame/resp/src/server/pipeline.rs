@@ -21,7 +21,7 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use frontend::BoxFuture;
-use frontend::framed::poll_once;
+use frontend::ports::framed::poll_once;
 use node::{Charge, Handle, StreamId};
 use tokio::time::Instant;
 

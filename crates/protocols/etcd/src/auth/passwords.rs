@@ -1,6 +1,6 @@
 //! The frame's hashes and secrets, with etcd's errors. Knows no user and no state.
 
-use frontend::credentials::{self, HashError};
+use frontend::security::credentials::{self, HashError};
 use tonic::Status;
 
 use crate::error::{Refusal, limited};

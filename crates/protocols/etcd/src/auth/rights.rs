@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use frontend::credentials::PreparedRights;
+use frontend::security::credentials::PreparedRights;
 use state::{State, Work};
 
 use super::accounts::{self, Settings, StoredUser};

@@ -49,7 +49,7 @@ pub fn count(state: &State, prefix: &[u8]) -> usize {
 pub fn history_start(state: &State) -> u64 {
     // A restore or a load compacts the history up to the end of its jump.
     let before_long_jump = state.compacted_of(KEYS).saturating_sub(node::EVIDENT_JUMP - 1);
-    before_long_jump.max(frontend::live::history_start(state, PROTOCOL))
+    before_long_jump.max(frontend::migration::live::history_start(state, PROTOCOL))
 }
 
 /// Visits the keys with this prefix in their order, from `start` on, until the visitor breaks.

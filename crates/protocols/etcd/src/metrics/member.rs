@@ -9,8 +9,8 @@ use crate::serve::Shared;
 use crate::serve::maintenance::API_VERSION;
 use crate::wire::etcdserverpb::AlarmType;
 use crate::wire::identity::member_id;
-use frontend::credentials::HashCounts;
-use frontend::metrics::{Buckets, MetricsPage};
+use frontend::security::credentials::HashCounts;
+use frontend::view::metrics::{Buckets, MetricsPage};
 
 /// Turns that take longer are slow: the real server warns from here on.
 const TURN_SLOW: Duration = Duration::from_millis(100);

@@ -19,7 +19,7 @@ use std::time::{Duration, Instant};
 use axum::extract::State;
 use axum::http::header;
 use axum::response::{IntoResponse, Response};
-use frontend::metrics::{CONTENT_TYPE, MetricsPage};
+use frontend::view::metrics::{CONTENT_TYPE, MetricsPage};
 use grpc::Traffic;
 use node::{Failure, SharedHistogram};
 

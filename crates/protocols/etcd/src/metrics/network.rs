@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use frontend::metrics::{Buckets, MetricsPage};
+use frontend::view::metrics::{Buckets, MetricsPage};
 use node::{Histogram, MemberStatus, NodeId, PeerTraffic, SnapshotTransfers, Status};
 
 use super::Metrics;

@@ -9,7 +9,7 @@ use node::NodeId;
 use crate::serve::Shared;
 use crate::serve::shared::unix_seconds;
 use crate::tables::KEYS;
-use frontend::metrics::{MetricsPage, doubled};
+use frontend::view::metrics::{MetricsPage, doubled};
 
 /// How often is looked.
 const INTERVAL: Duration = Duration::from_secs(1);

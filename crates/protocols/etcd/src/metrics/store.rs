@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use frontend::metrics::{Buckets, MetricsPage};
+use frontend::view::metrics::{Buckets, MetricsPage};
 use node::Status;
 
 use super::Metrics;

@@ -2,7 +2,7 @@
 
 use std::ops::Bound;
 
-use frontend::live::load::LoadRules;
+use frontend::migration::live::load::LoadRules;
 use frontend::view::browser::BrowseResult;
 use frontend::view::browser::restore::{ItemFormat, SavedPage, SavedQuery};
 use prost::Message as _;

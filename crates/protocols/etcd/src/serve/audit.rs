@@ -3,7 +3,7 @@
 use std::any::type_name;
 
 use bytes::Bytes;
-use frontend::audit::{Audit, Kind, Outcome};
+use frontend::security::audit::{Audit, Kind, Outcome};
 use node::{Failure, Reply};
 
 use super::call;

@@ -3,7 +3,7 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use frontend::credentials::Login;
+use frontend::security::credentials::Login;
 use node::View;
 use std::sync::Arc;
 use tonic::{Request, Response, Status};

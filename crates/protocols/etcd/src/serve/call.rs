@@ -10,7 +10,7 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use frontend::ConnectionId;
-use frontend::audit::{self, Audit};
+use frontend::security::audit::{self, Audit};
 use grpc::budget::{Account, Reserved, Resident, SMALL_BYTES, with_guard};
 use node::{Failure, Handle, Meter, Operation, Pending, Reply, StreamId, View};
 use tokio::sync::OnceCell;

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use axum::http::Uri;
-use frontend::audit::{Audit, Outcome};
+use frontend::security::audit::{Audit, Outcome};
 use node::{Changed, MemberAddress, MemberEntry, Members, MembershipChange, NodeId, Refused};
 use tonic::{Request, Response, Status};
 

@@ -1,6 +1,6 @@
 //! The Maintenance service: how this member is doing. Knows nothing of other members' health.
 
-use frontend::audit::Outcome;
+use frontend::security::audit::Outcome;
 use node::{MemberRole, View};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Request, Response, Status};

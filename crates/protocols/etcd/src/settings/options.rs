@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use frontend::ListenerSettings;
-use frontend::access::Surroundings;
+use frontend::security::access::Surroundings;
 use settings::{GIB, KIB, MIB, milliseconds, seconds};
 
 settings::section! {

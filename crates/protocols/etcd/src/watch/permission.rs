@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use frontend::audit::{Audit, Kind, Outcome};
+use frontend::security::audit::{Audit, Kind, Outcome};
 use node::WatchCount;
 use state::Row;
 use tonic::Status;

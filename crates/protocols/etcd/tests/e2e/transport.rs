@@ -39,7 +39,7 @@ fn opening<'a>(settings: &'a Section, base: &'a Path, ports: Vec<Port>) -> OpenC
         data: base,
         ports,
         encrypted_peers: false,
-        surroundings: frontend::access::Surroundings::default(),
+        surroundings: frontend::security::access::Surroundings::default(),
         console: &[],
     }
 }

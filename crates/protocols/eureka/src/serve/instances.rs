@@ -7,7 +7,7 @@ use std::time::Instant;
 use axum::body::Body;
 use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderMap, HeaderValue, StatusCode};
-use frontend::audit::{self, Audit};
+use frontend::security::audit::{self, Audit};
 use node::{Handle, Reason, StreamId};
 use registry::eureka::{self, Cancel, MergeMetadata, Register, Renew, Renewal, SetStatus, Status, application_name};
 use registry::{Action, Clients, Metadata, Refusal};

@@ -10,7 +10,7 @@ mod routes;
 
 use std::sync::{Arc, Mutex, Weak};
 
-use frontend::credentials::Password;
+use frontend::security::credentials::Password;
 use frontend::{Connection, Incoming, Serving};
 use grpc::Traffic;
 use grpc::budget::Budget;

@@ -9,7 +9,7 @@ use crate::auth::principal::PrincipalRules;
 use crate::auth::sasl::Users;
 use crate::records::UserScramCredentialRecord;
 use crate::settings::Settings;
-use frontend::credentials::Reloaded;
+use frontend::security::credentials::Reloaded;
 
 const USERS_KEY: &str = "kafka.sasl_users";
 

@@ -6,7 +6,7 @@ use anyhow::{Context as _, anyhow, bail, ensure};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use frontend::credentials::Reloaded;
+use frontend::security::credentials::Reloaded;
 use kafka_protocol::error::ResponseError;
 use kafka_protocol::messages::{
     DescribeLogDirsRequest, DescribeLogDirsResponse, RequestHeader, ResponseHeader, SaslAuthenticateRequest,

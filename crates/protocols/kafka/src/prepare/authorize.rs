@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use frontend::credentials::Network;
+use frontend::security::credentials::Network;
 
 use super::decision::Decision;
 use crate::records::AccessControlEntryRecord;

@@ -1,6 +1,6 @@
 //! Epochs of the metadata log: each leader begins one. The first one also begins the log.
 
-use frontend::live::history_start;
+use frontend::migration::live::history_start;
 use node::Context;
 use state::{LeaseId, State, Transaction};
 

@@ -5,8 +5,8 @@
 
 use std::ops::Bound;
 
-use frontend::live::history_start;
-use frontend::live::load::LoadRules;
+use frontend::migration::live::history_start;
+use frontend::migration::live::load::LoadRules;
 use state::{LeaseId, State, TableId, TableSpec, Transaction};
 
 use crate::records::fields::Field;

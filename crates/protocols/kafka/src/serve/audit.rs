@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 
 use bytes::Bytes;
-use frontend::audit::{Audit, Kind, Outcome};
+use frontend::security::audit::{Audit, Kind, Outcome};
 use kafka_protocol::messages::{self, ApiKey};
 use node::Handle;
 use tokio::task::spawn_blocking;

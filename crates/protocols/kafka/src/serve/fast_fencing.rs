@@ -1,11 +1,11 @@
 //! Fast fencing: a broker whose process is gone is fenced long before its session times out. This is Kafka's part of the
-//! [failure detector](frontend::failure_detector): the policy, the probes for this member and for others, and the command.
+//! [failure detector](frontend::liveness::failure_detector): the policy, the probes for this member and for others, and the command.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
 
-use frontend::failure_detector::{
+use frontend::liveness::failure_detector::{
     Evidence, Finding, Monitor, Outcome, Policy, Probe, ProbeResult, Verdict, Witness, Witnesses, probe_port,
 };
 use tokio::task::spawn_blocking;

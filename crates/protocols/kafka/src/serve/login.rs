@@ -7,8 +7,8 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use frontend::audit::{Audit, Kind, Outcome};
-use frontend::credentials::{self, Reloaded};
+use frontend::security::audit::{Audit, Kind, Outcome};
+use frontend::security::credentials::{self, Reloaded};
 use kafka_protocol::error::ResponseError;
 use kafka_protocol::messages::{
     ApiKey, SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse,

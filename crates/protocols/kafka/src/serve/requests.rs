@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use bytes::{Buf as _, Bytes};
 use frontend::Connection;
-use frontend::failure_detector::ConnectionGuard;
+use frontend::liveness::failure_detector::ConnectionGuard;
 use kafka_protocol::error::ResponseError;
 use kafka_protocol::messages::{
     AllocateProducerIdsResponse, AlterPartitionResponse, ApiKey, AssignReplicasToDirsResponse, BrokerHeartbeatRequest,

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
-use frontend::failure_detector::{FailureDetector, Witnesses};
+use frontend::liveness::failure_detector::{FailureDetector, Witnesses};
 use kafka_protocol::messages::fetch_response::NodeEndpoint;
 use kafka_protocol::messages::{ApiKey, BrokerId};
 use kafka_protocol::protocol::StrBytes;

@@ -2,7 +2,7 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use frontend::credentials::{Login, is_equal};
+use frontend::security::credentials::{Login, is_equal};
 use plumbing::pattern::matches;
 use prost::Message as _;
 

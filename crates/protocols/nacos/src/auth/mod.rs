@@ -15,8 +15,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use frontend::FrontEndError;
-use frontend::audit::{self, Outcome};
-use frontend::credentials::{self, is_equal};
+use frontend::security::audit::{self, Outcome};
+use frontend::security::credentials::{self, is_equal};
 use node::{Handle, View};
 
 use self::passwords::{PASSWORD_BYTES_MAX, Passwords};

@@ -1,6 +1,6 @@
 //! The frame's hashes and secrets, with Nacos's rules and errors. Knows no user.
 
-use frontend::credentials::{self, HashError, Hasher};
+use frontend::security::credentials::{self, HashError, Hasher};
 
 use crate::error::Error;
 

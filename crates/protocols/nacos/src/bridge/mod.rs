@@ -24,7 +24,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use frontend::audit::{self, Audit};
+use frontend::security::audit::{self, Audit};
 use frontend::view::Summary;
 use frontend::{Explanation, UnknownSubject};
 use node::{Reason, StreamId, View};

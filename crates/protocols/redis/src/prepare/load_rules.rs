@@ -1,6 +1,6 @@
 //! Rules for Redis's keys in `conclave snapshot load`. Knows no step of a load.
 
-use frontend::live::load::LoadRules;
+use frontend::migration::live::load::LoadRules;
 use state::{LeaseId, State, TableId, TableSpec};
 
 use crate::tables::{self, Data, Database, Entry, split_scan_key};

@@ -1,6 +1,6 @@
 //! Rules for RocketMQ's rows in `conclave snapshot load`. Knows no step of a load.
 
-use frontend::live::load::LoadRules;
+use frontend::migration::live::load::LoadRules;
 use prost::Message as _;
 use state::{State, TableId, TableSpec};
 

@@ -9,7 +9,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
-use frontend::framed::READ_BYTES;
+use frontend::ports::framed::READ_BYTES;
 use frontend::{Closed, Connection, FramedConnection, wait_for_shutdown};
 use node::Charge;
 use tokio::task::{JoinError, JoinSet};

@@ -1,4 +1,4 @@
-//! Liveness of brokers: the policy, the probe and the actions for [`frontend::failure_detector`]. Every member runs it.
+//! Liveness of brokers: the policy, the probe and the actions for [`frontend::liveness::failure_detector`]. Every member runs it.
 //!
 //! A broker whose port refuses the connections of most members is dead. A broker that answers nothing is only suspected, which shortens
 //! the lease of its route. A member that has a connection of the broker refutes the suspicion, and the lease has its full time again.
@@ -6,11 +6,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use frontend::failure_detector::{
+use frontend::is_stopping;
+use frontend::liveness::failure_detector::{
     ConnectionGuard, Evidence, FailureDetector, Finding, Monitor, Outcome, Policy, Probe, ProbeResult, Trigger,
     Verdict, Witness, Witnesses, probe_port,
 };
-use frontend::is_stopping;
 use node::Handle;
 use state::{LeaseId, State};
 use tokio::sync::{RwLock, Semaphore};
@@ -280,7 +280,7 @@ async fn refute(shared: &Shared, suspected: &[String]) {
 mod tests {
     use std::time::Instant;
 
-    use frontend::failure_detector::{Action, Detector};
+    use frontend::liveness::failure_detector::{Action, Detector};
 
     use super::*;
 

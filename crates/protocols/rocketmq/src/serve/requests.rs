@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use frontend::audit::{self, Audit};
+use frontend::security::audit::{self, Audit};
 use node::{Handle, Operation, StreamId, View};
 use prost::Message as _;
 use serde::Deserialize;

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use frontend::failure_detector::Outcome;
+use frontend::liveness::failure_detector::Outcome;
 use frontend::{BudgetPermit, Scope};
 use node::Resolver;
 use tls::MaybeTls;

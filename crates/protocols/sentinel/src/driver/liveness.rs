@@ -1,4 +1,4 @@
-//! Liveness of servers: the policy and the probe for [`frontend::failure_detector`]. A verdict goes to the server's controller.
+//! Liveness of servers: the policy and the probe for [`frontend::liveness::failure_detector`]. A verdict goes to the server's controller.
 //!
 //! Only a port that refuses connections gives a verdict. Silence is left to `down-after-milliseconds`.
 
@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use frontend::failure_detector::{
+use frontend::liveness::failure_detector::{
     ConnectionGuard, FailureDetector, Finding, Monitor, Outcome, Policy, Probe, ProbeResult, Verdict,
 };
 use node::LogThrottle;

@@ -32,7 +32,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use frontend::failure_detector::Witnesses;
+use frontend::liveness::failure_detector::Witnesses;
 use frontend::while_leading;
 use node::{Delivery, Handle, Interest};
 use tokio::sync::Notify;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use frontend::failure_detector::Outcome;
+use frontend::liveness::failure_detector::Outcome;
 use node::{Handle, StreamId};
 use resp::Value;
 use tokio::sync::mpsc::{self, Receiver, Sender};

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use frontend::failure_detector::{Outcome, Witness};
+use frontend::liveness::failure_detector::{Outcome, Witness};
 use tokio::time::timeout;
 
 use super::connection::{Access, LinkError};

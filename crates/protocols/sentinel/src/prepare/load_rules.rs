@@ -2,7 +2,7 @@
 //!
 //! A load does not take the servers back in time. With an old topology, the controller could make the master copy a former master.
 
-use frontend::live::load::LoadRules;
+use frontend::migration::live::load::LoadRules;
 use prost::Message as _;
 use state::{State, TableId, TableSpec};
 

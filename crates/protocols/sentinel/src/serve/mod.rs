@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex};
 
-use frontend::audit::{self, Audit};
+use frontend::security::audit::{self, Audit};
 use frontend::{Incoming, Serving, serve_connections};
 use node::{Failure, Handle, Operation, StreamId};
 use resp::{Password, Server, ServerOptions, Value};

@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io::Read as _;
 use std::path::Path;
 
-use frontend::credentials::Reloaded;
+use frontend::security::credentials::Reloaded;
 use kerberos::{KEYTAB_BYTES_MAX, Keytab, NameRules, Principal};
 
 use super::SASL;

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 
 use crate::error::Code;
 use crate::wire::{Access, Identity};
-use frontend::credentials::Network;
+use frontend::security::credentials::Network;
 
 pub(crate) use digest::digest_identity;
 pub(crate) use sasl::{Exchange, SASL, Step};

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use data_encoding::HEXLOWER;
-use frontend::credentials::{Passwords, is_equal};
+use frontend::security::credentials::{Passwords, is_equal};
 use md5::{Digest as _, Md5};
 
 use crate::wire::Identity;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use frontend::credentials::{Reloaded, UserFile};
+use frontend::security::credentials::{Reloaded, UserFile};
 use settings::users::{self, UserLine};
 
 use crate::auth::digest_identity;

@@ -7,7 +7,7 @@ pub(crate) mod summaries;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use frontend::MetricsPage;
-use frontend::metrics::label;
+use frontend::view::metrics::label;
 use node::Status;
 
 use self::help::help;

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
 use frontend::CommandError;
-use frontend::command::Surveyed;
-use frontend::survey::{OldServer, Survey, TIMEOUT, after_failover};
+use frontend::definition::command::Surveyed;
+use frontend::migration::survey::{OldServer, Survey, TIMEOUT, after_failover};
 use settings::Section;
 use tls::MaybeTls;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};

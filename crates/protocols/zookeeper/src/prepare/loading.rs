@@ -1,6 +1,6 @@
 //! Rules of `conclave snapshot load` for ZooKeeper's rows. Knows no step of a load.
 
-use frontend::live::load::LoadRules;
+use frontend::migration::live::load::LoadRules;
 use frontend::view::browser::BrowseResult;
 use frontend::view::browser::restore::{ItemFormat, SavedPage, SavedQuery};
 use state::{LeaseId, State, TableSpec};

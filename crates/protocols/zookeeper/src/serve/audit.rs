@@ -1,7 +1,7 @@
 //! The lines of ZooKeeper in the audit log: the paths of requests, and their outcomes. Reads no data and no ACL, which holds digests.
 
 use bytes::Bytes;
-use frontend::audit::{Audit, Kind, Outcome};
+use frontend::security::audit::{Audit, Kind, Outcome};
 use node::{Failure, Reply};
 
 use super::client::Client;

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use frontend::audit::{Audit, Kind, Outcome};
-use frontend::credentials::{Login, Reloaded};
+use frontend::security::audit::{Audit, Kind, Outcome};
+use frontend::security::credentials::{Login, Reloaded};
 use tracing::info;
 
 use super::client::Client;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use frontend::credentials::{Reloaded, UserFile};
+use frontend::security::credentials::{Reloaded, UserFile};
 use frontend::{ListenerSettings, TlsPolicy};
 use settings::translation::request_limits::REQUEST_FRAME_BYTES;
 use settings::{GIB, KIB, milliseconds, seconds};

@@ -29,7 +29,7 @@ async fn open(settings: &Section, base: &Path, ports: Vec<Port>) -> Result<Box<d
         data: base,
         ports,
         encrypted_peers: false,
-        surroundings: frontend::access::Surroundings::default(),
+        surroundings: frontend::security::access::Surroundings::default(),
         console: &[],
     };
     (FRONT_END.open)(opening).await.map_err(|error| error.to_string())

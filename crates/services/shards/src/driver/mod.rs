@@ -17,7 +17,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use bytes::Bytes;
 use etcd::local::{self, Watch};
 use frontend::Scope;
-use frontend::scoped_runtime::ScopedRuntime;
+use frontend::isolation::scoped_runtime::ScopedRuntime;
 use node::Handle;
 use state::State;
 use tokio::runtime;

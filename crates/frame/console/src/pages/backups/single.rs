@@ -4,7 +4,7 @@ use std::fmt::Display;
 
 use axum::http::{StatusCode, header};
 use axum::response::IntoResponse as _;
-use frontend::audit::Outcome;
+use frontend::security::audit::Outcome;
 use maud::{Markup, html};
 
 use crate::html::{Page, Section, Tone, button, command, form, heading, live, notice, section, text};

@@ -8,7 +8,7 @@
 use std::time::Duration;
 
 use admin::{shell_word, time_format};
-use frontend::audit::{Kind, Outcome};
+use frontend::security::audit::{Kind, Outcome};
 use frontend::view::browser::deleted::{self, Deletions, Span};
 use frontend::view::browser::restore::{Effect, Moment, Saved, SavedQuery, Selection, settle};
 use frontend::view::browser::{BrowseError, Caller};

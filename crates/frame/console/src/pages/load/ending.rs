@@ -6,7 +6,7 @@ use std::time::Duration;
 use admin::activity::{ConnectionChoice, ConnectionReport};
 use admin::client::HttpError;
 use axum::http::StatusCode;
-use frontend::audit::Outcome;
+use frontend::security::audit::Outcome;
 use frontend::view::Text;
 use maud::{Markup, html};
 

@@ -5,7 +5,7 @@ use std::fmt::Display;
 use admin::preview::{Preview, Progress, Quorum};
 use admin::{Failed, Order, PEER, Report};
 use axum::http::StatusCode;
-use frontend::audit::Outcome;
+use frontend::security::audit::Outcome;
 use maud::{Markup, html};
 use node::Failure;
 

@@ -1,7 +1,7 @@
 //! Administrative lines of the audit logs of all members, and the gaps in them.
 
 use admin::AuditReport;
-use frontend::audit::AdminLine;
+use frontend::security::audit::AdminLine;
 
 use super::filter::{AUDIT, Filter};
 use super::{Event, FIRST_AUDIT, Found};

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use admin::Admin;
-use frontend::live::load::generation;
+use frontend::migration::live::load::generation;
 use frontend::view::Browser;
 use frontend::view::browser::{BrowseErrorKind, Caller};
 use frontend::{Component, Decision, DecisionLog, Explanation};

@@ -46,7 +46,7 @@ impl Filter {
         let from = time("from")?;
         let to = time("to")?;
         let text = String::from_utf8_lossy(query.bytes("find").unwrap_or_default());
-        let text = text[..text.floor_char_boundary(frontend::why::MAX_SUBJECT_BYTES)].trim().to_owned();
+        let text = text[..text.floor_char_boundary(frontend::explain::why::MAX_SUBJECT_BYTES)].trim().to_owned();
         Ok(Filter {
             source: given("source").map(str::to_owned),
             search: Search::new(&text),

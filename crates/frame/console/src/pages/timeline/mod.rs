@@ -21,7 +21,7 @@ use std::time::Duration;
 
 use admin::time_format::{self, time_of_day};
 use admin::{AuditReport, Role, Unavailable};
-use frontend::audit::AdminLine;
+use frontend::security::audit::AdminLine;
 use maud::{Markup, html};
 use node::{DiaryEntry, DiaryKind};
 

@@ -1,6 +1,6 @@
 //! Tests of the page Timeline with plain values.
 
-use frontend::audit::RecentLines;
+use frontend::security::audit::RecentLines;
 
 use super::*;
 use crate::cluster::example::{NOON, NOW, after_the_kill, entries};

@@ -2,8 +2,8 @@
 
 use anyhow::Context as _;
 use frontend::CommandError;
-use frontend::command::Surveyed;
-use frontend::survey::{OldServer, Survey, TIMEOUT, after_failover};
+use frontend::definition::command::Surveyed;
+use frontend::migration::survey::{OldServer, Survey, TIMEOUT, after_failover};
 use settings::Section;
 use settings::translation::{REQUEST_BYTES_MAX, whole};
 use tokio::time::timeout;

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Error, ensure};
-use frontend::live::{Batch, WriteOutcome};
+use frontend::migration::live::{Batch, WriteOutcome};
 use prost::Message as _;
 
 use super::Follower;

@@ -27,7 +27,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Error, bail, ensure};
-use frontend::live::{Batch, IS_OVER, ImportWriter, Stage, Target};
+use frontend::migration::live::{Batch, IS_OVER, ImportWriter, Stage, Target};
 use frontend::{CommandError, Followed};
 use prost::Message;
 use tokio::time::{interval, sleep, timeout};

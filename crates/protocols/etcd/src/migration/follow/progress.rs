@@ -1,6 +1,6 @@
 //! The lines that show progress and lag. Knows no connection.
 
-use frontend::live::Meter;
+use frontend::migration::live::Meter;
 
 use super::Position;
 use super::source::Head;

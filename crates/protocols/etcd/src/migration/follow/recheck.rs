@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use frontend::live::ImportStatus;
+use frontend::migration::live::ImportStatus;
 use prost::Message as _;
 use tokio::task::JoinSet;
 use tokio::time::timeout;

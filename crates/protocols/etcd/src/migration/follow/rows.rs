@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::{env, fs};
 
 use anyhow::{Context as _, Error};
-use frontend::live::{Batch, WriteOutcome, lease_order};
+use frontend::migration::live::{Batch, WriteOutcome, lease_order};
 use prost::Message as _;
 use state::{LeaseId, RowNumbers};
 use tokio::task::{JoinSet, spawn_blocking};

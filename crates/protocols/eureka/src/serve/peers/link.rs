@@ -10,7 +10,7 @@ use axum::http::{HeaderMap, Method, Request, StatusCode, Uri};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use frontend::credentials::Reloaded;
+use frontend::security::credentials::Reloaded;
 use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::client::conn::http1::{self, SendRequest};
 use hyper_util::rt::TokioIo;

@@ -6,7 +6,7 @@ mod plain;
 mod scram;
 mod users;
 
-use frontend::credentials::is_equal;
+use frontend::security::credentials::is_equal;
 
 use crate::records::UserScramCredentialRecord;
 pub(crate) use scram::Hash;

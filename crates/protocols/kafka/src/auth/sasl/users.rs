@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::OnceLock;
 
-use frontend::credentials::{Passwords, is_one_of};
+use frontend::security::credentials::{Passwords, is_one_of};
 use ring::rand::{SecureRandom as _, SystemRandom};
 use settings::users::{UsersError, passwords};
 

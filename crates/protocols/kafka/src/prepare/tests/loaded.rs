@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use frontend::live::LiveImport;
-use frontend::live::load::LoadRules as _;
+use frontend::migration::live::LiveImport;
+use frontend::migration::live::load::LoadRules as _;
 use state::LeaseId;
 
 use super::*;

@@ -77,7 +77,7 @@ async fn prometheus(call: &Call) -> Reply {
         Refusal::new(StatusCode::INTERNAL_SERVER_ERROR, response::SERVER_ERROR, "the page failed: see the member's log")
     };
     let mut answer = response::text(written.await.map_err(failed)?);
-    answer.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(frontend::metrics::CONTENT_TYPE));
+    answer.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(frontend::view::metrics::CONTENT_TYPE));
     Ok(answer)
 }
 

@@ -8,7 +8,7 @@ use super::response::Refusal;
 /// Adds the text fields to `parameters`, and returns the field `file`. That is empty if the form has none.
 pub(super) fn parse(content_type: &str, body: &Bytes, parameters: &mut Parameters) -> Result<Bytes, Refusal> {
     let mut file = Bytes::new();
-    for field in frontend::multipart::fields(content_type, body) {
+    for field in frontend::ports::multipart::fields(content_type, body) {
         match field.map_err(|problem| Refusal::invalid(format!("invalid multipart body: {problem}")))? {
             ("file", content) => file = body.slice_ref(content),
             (name, content) => {

@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 
 use axum::http::HeaderMap;
-use frontend::credentials::Proxies;
+use frontend::security::credentials::Proxies;
 
 /// The proxies of `nacos.trusted_proxies`.
 pub(super) fn parse(trusted: &str) -> Result<Proxies, String> {

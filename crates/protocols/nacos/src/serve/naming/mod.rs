@@ -119,7 +119,7 @@ async fn submit(
 ) -> Result<Done, Error> {
     let action: Action = action.into();
     let limits = shared.settings.naming.limits();
-    let audit = crate::audit::of(caller, frontend::audit::Kind::Write);
+    let audit = crate::audit::of(caller, frontend::security::audit::Kind::Write);
     let decided = registry::submit_audited(&caller.member, caller.stream, limits, action, audit).await;
     decided.map_err(|error| match error {
         registry::Error::Refused(refusal) => refused(service, refusal),

@@ -15,7 +15,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use conclave_nacos::FRONT_END;
-use frontend::live::{self, LiveImport, NoAnswer, Target, load};
+use frontend::migration::live::{self, LiveImport, NoAnswer, Target, load};
 use frontend::{BoxFuture, CommandAction, Scratch};
 use node::{Handle, StreamId};
 use serde_json::json;

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Included, Unbounded};
 
 use anyhow::anyhow;
-use frontend::live::Batch;
+use frontend::migration::live::Batch;
 use state::{LeaseId, TableId};
 use zookeeper_data::{Lifetime, Replay, Transaction, TreeChanges, Znode};
 

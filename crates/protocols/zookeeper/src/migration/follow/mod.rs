@@ -24,7 +24,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use anyhow::{Context as _, Error, bail, ensure};
-use frontend::live::{Batch, IS_OVER, ImportWriter, Stage, Target, WriteOutcome};
+use frontend::migration::live::{Batch, IS_OVER, ImportWriter, Stage, Target, WriteOutcome};
 use frontend::{CommandError, Followed, Scratch};
 use tokio::sync::mpsc::Receiver;
 use zookeeper_data::{DataError, Replay, ServerFolder, Verification};

@@ -2,7 +2,7 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use frontend::live::Meter;
+use frontend::migration::live::Meter;
 use zookeeper_data::Replay;
 
 const MIB: u64 = 1024 * 1024;

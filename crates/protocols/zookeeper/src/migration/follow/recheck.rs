@@ -7,7 +7,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use frontend::live::ImportStatus;
+use frontend::migration::live::ImportStatus;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 use zookeeper_data::ServerFolder;

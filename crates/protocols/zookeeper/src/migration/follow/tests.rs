@@ -5,7 +5,7 @@ use std::sync::Mutex;
 
 use bytes::Bytes;
 use frontend::BoxFuture;
-use frontend::live::{self, LiveImport, NoAnswer};
+use frontend::migration::live::{self, LiveImport, NoAnswer};
 use node::{Context, NodeId, Protocol};
 use state::State;
 use test_kit::Random;

@@ -5,7 +5,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use frontend::audit::Audit;
+use frontend::security::audit::Audit;
 use node::{Failure, Pending, Reply, View};
 use tokio::time::Instant;
 

@@ -11,7 +11,7 @@ use axum::extract::{Request as HttpRequest, State};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse as _, Json, Response};
 use axum::routing::post;
-use frontend::audit::{Kind as AuditKind, Outcome};
+use frontend::security::audit::{Kind as AuditKind, Outcome};
 use frontend::view::Binary;
 use frontend::view::browser::restore::{SavedQuery, Selection};
 use frontend::view::browser::{

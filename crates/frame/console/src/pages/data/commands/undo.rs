@@ -3,7 +3,7 @@
 //! An authenticated operator needs no login to the protocol for them: it can already read a backup, and load one.
 
 use admin::Role;
-use frontend::audit::{Kind, Outcome};
+use frontend::security::audit::{Kind, Outcome};
 use frontend::view::browser::deleted::{self, Span};
 use frontend::view::browser::restore::{Moment, Present, Saved, SavedQuery};
 use frontend::view::browser::{BrowseError, Caller};

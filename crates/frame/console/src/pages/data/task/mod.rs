@@ -11,7 +11,7 @@ use std::fmt::Display;
 use axum::http::{Method, StatusCode};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use frontend::audit::{Kind, Outcome};
+use frontend::security::audit::{Kind, Outcome};
 use frontend::view::browser::accounts::{CURRENT_PASSWORD, wrong_password};
 use frontend::view::browser::{
     BrowseError, BrowseErrorKind, Caller, Input, InputKind, Offer, Preview, SELECTION_MAX, Scope, Task, TaskKind,

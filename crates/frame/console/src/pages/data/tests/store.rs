@@ -41,7 +41,7 @@ pub(super) fn named(name: &'static str) -> &'static FrontEnd {
             commands: Vec::new,
         },
         ports: &[],
-        access: frontend::access::AccessRules { exposure: |_, _| Vec::new(), setup: &[] },
+        access: frontend::security::access::AccessRules { exposure: |_, _| Vec::new(), setup: &[] },
         protocol: |_| unreachable!("the console starts no protocol"),
         shared: None,
         open: |_| unreachable!("the console starts no protocol"),
@@ -49,7 +49,7 @@ pub(super) fn named(name: &'static str) -> &'static FrontEnd {
         facts: |_| Vec::new(),
         sample_client: || unreachable!("the console is no client of a protocol"),
         page_index: &[],
-        load_rules: &frontend::live::load::PlainRules,
+        load_rules: &frontend::migration::live::load::PlainRules,
         import: ImportRules::NONE,
     }))
 }

@@ -6,7 +6,7 @@ use admin::{Connection, Mount, ProtocolOptions, Registration, Role};
 use axum::body::{Body, to_bytes};
 use axum::http::{HeaderMap, Request, request};
 use frontend::Pages;
-use frontend::scoped_runtime::ScopedRuntime;
+use frontend::isolation::scoped_runtime::ScopedRuntime;
 use node::ProtocolId;
 use tokio::runtime::Handle;
 use tower_service::Service as _;
