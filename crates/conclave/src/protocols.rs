@@ -69,6 +69,11 @@ pub(crate) fn named(name: &str) -> anyhow::Result<&'static FrontEnd> {
     })
 }
 
+/// The number by which members know a protocol.
+pub(crate) fn protocol_id(front_end: &FrontEnd) -> node::ProtocolId {
+    front_end.default_protocol().id()
+}
+
 /// Adds the remedy to the error of a live import whose source requires a login. etcd's own text names none.
 pub(crate) fn with_login_hint(error: CommandError) -> CommandError {
     match error {

@@ -8,7 +8,7 @@ use console::{LINK_PATH, LINK_SECONDS_MAX, LinkOrder, LinkReport};
 use hyper::StatusCode;
 use settings::translation::Address;
 
-use crate::cluster::Cluster;
+use crate::commands::common::cluster::Cluster;
 use crate::terminal;
 
 /// Asks a member for a link.

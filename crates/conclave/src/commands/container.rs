@@ -14,20 +14,12 @@ use std::path::Path;
 use anyhow::{Context as _, bail};
 use settings::translation::yes_or_no;
 
-use crate::config_variable;
+use crate::commands::common::config_variable;
+use crate::commands::common::dev_defaults::{dev_variable, name_of};
 
 /// The options of `dev` with one value, and its flags.
 const OPTIONS: [&str; 5] = ["members", "host", "advertise", "protocols", "data"];
 const FLAGS: [&str; 2] = ["fresh", "json"];
-
-/// The variable that stands for an option of `dev`. An empty one is not set.
-pub(crate) fn dev_variable(option: &str) -> Option<String> {
-    std::env::var(name_of(option)).ok().map(|value| value.trim().to_owned()).filter(|value| !value.is_empty())
-}
-
-fn name_of(option: &str) -> String {
-    format!("CONCLAVE_DEV_{}", option.to_uppercase())
-}
 
 pub(crate) fn expand(words: Vec<OsString>) -> anyhow::Result<Vec<OsString>> {
     let file = config_variable::file().unwrap_or(Path::new(config_variable::PACKAGE_FILE));

@@ -4,7 +4,7 @@ use admin::client::get_json;
 use anyhow::Context as _;
 use serde::Deserialize;
 
-use crate::cluster::Cluster;
+use crate::commands::common::cluster::Cluster;
 use crate::config::{self, ADMIN};
 use crate::terminal;
 

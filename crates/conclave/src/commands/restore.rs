@@ -7,8 +7,11 @@ use admin::time_format;
 use anyhow::{Context as _, anyhow, bail};
 use backup::{ArchiveSnapshot, Backup, Place, RestoreError, Restored, Until};
 
+use crate::commands::common::backup_file;
+use crate::config::backup_place;
 use crate::config::{self, Configuration};
-use crate::{backup_place, file_owner, protocols, snapshot, terminal};
+use crate::server::file_owner;
+use crate::{protocols, terminal};
 
 /// Restores a member's folder from a continuous backup.
 #[derive(clap::Args)]
@@ -130,7 +133,7 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
     let time = state.time_milliseconds();
     let backup = Backup { taken_at: (index, term), state };
 
-    let warnings = snapshot::warnings(Path::new(&from.to_string()), &backup.state);
+    let warnings = backup_file::warnings(Path::new(&from.to_string()), &backup.state);
     let origin = format!("last change at {}, entry {index} of cluster {ensemble_id:016x}", time_of_change(time));
     terminal::print(&match &configuration {
         None => format!("{from}: OK, revision {revision} ({origin}), hash {:032x}\n{warnings}", backup.state.hash()),

@@ -10,7 +10,7 @@ use admin::{UpgradeOrder, UpgradeReport, VersionLine, time_format};
 use anyhow::{Context as _, bail};
 use node::release::{BASE_VERSION, too_old};
 
-use crate::cluster::Cluster;
+use crate::commands::common::cluster::Cluster;
 use crate::terminal::{self, Paint, Style};
 
 /// Shows and finishes a rolling upgrade.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use frontend::{FrontEnd, TlsFiles};
 
-use super::{Configuration, common, offset_conflicts, ports};
+use super::{Configuration, backup_place, common, offset_conflicts, ports};
 use crate::protocols::FRONT_ENDS;
 
 /// Contradictions: with these the member must not start.
@@ -79,7 +79,7 @@ pub(super) fn contradictions(configuration: &Configuration) -> Vec<String> {
     }
 
     found.extend(configuration.console.check());
-    found.extend(crate::backup_place::options(configuration).err().map(|problem| format!("{problem:#}")));
+    found.extend(backup_place::options(configuration).err().map(|problem| format!("{problem:#}")));
     found.extend(FRONT_ENDS.iter().flat_map(|front_end| section_problems(configuration, front_end)));
     found
 }

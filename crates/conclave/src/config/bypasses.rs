@@ -25,10 +25,6 @@ impl Configuration {
         found.into_iter().flatten().map(|problem| format!("{problem}. {UPGRADE_STEP}")).collect()
     }
 
-    fn served(&self) -> impl Iterator<Item = &'static FrontEnd> {
-        FRONT_ENDS.iter().copied().filter(|front_end| self.listen_on(front_end.name).is_some())
-    }
-
     /// Without a view of the state, only the logins of the file are known.
     fn has_login(&self, front_end: &FrontEnd, view: Option<&View>) -> bool {
         let ports = (front_end.access.exposure)(self.protocols.of(front_end), view.map(|view| &view.state));

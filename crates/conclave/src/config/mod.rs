@@ -4,42 +4,45 @@
 //! page `docs/configuration.md` all derive from that table. It opens no data folder, and knows no protocol.
 
 mod access;
+pub(crate) mod account;
 mod advice;
+pub(crate) mod backup_place;
 mod bypasses;
-mod edit;
+mod client_limits;
 mod file;
 mod in_force;
 mod inheritance;
-pub(crate) mod init;
-pub(crate) mod install;
 mod keys;
+mod load;
 mod named_files;
 mod ports;
 mod reference;
 mod sizing;
+pub(crate) mod template;
 #[cfg(test)]
 mod tests;
 mod wide_access;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 pub(crate) use access::{table as access_table, warnings as access_warnings};
+use admin::source::Source;
 pub(crate) use admin::{ADMIN, PEER};
+pub(crate) use client_limits::ClientLimits;
 pub(crate) use frontend::Listen;
 use frontend::{FrontEnd, TlsFiles};
 pub(crate) use keys::{Keyed, clamped, common, settable_on_all, written};
+pub(crate) use load::{Loaded, load, load_as, load_to_serve, parse};
 pub(crate) use named_files::{invalid_files, unreadable_files, unusable_certificates};
 pub(crate) use ports::{Binding, Port, offset_conflicts, ports};
 pub(crate) use reference::{listing, page};
 use settings::{Addresses, Section};
 pub(crate) use sizing::Need;
 
-use crate::protocols::components;
-use crate::scopes::ClientLimits;
+use crate::protocols::{FRONT_ENDS, components};
 
 /// Members with data call a lost peer twice a second. Other machines cannot call a peer port on loopback.
 const BOOTSTRAP_LISTEN: Duration = Duration::from_secs(2);
@@ -90,7 +93,7 @@ pub(crate) struct Configuration {
     /// Where this member keeps a continuous backup.
     pub(crate) backup_folder: Option<String>,
     /// Its bucket and its encryption.
-    pub(crate) backup_keys: crate::backup_place::Keys,
+    pub(crate) backup_keys: backup_place::Keys,
     /// How it keeps it; the place follows from the fields above.
     pub(crate) backup: backup::BackupOptions,
     /// The web console.
@@ -183,6 +186,23 @@ impl Configuration {
         })
     }
 
+    /// The protocols for which this member has an address.
+    pub(crate) fn served(&self) -> impl Iterator<Item = &'static FrontEnd> {
+        FRONT_ENDS.iter().copied().filter(|front_end| self.listen_on(front_end.name).is_some())
+    }
+
+    /// The listed members, as a client of their admin addresses needs them.
+    pub(crate) fn sources(&self) -> Vec<Source> {
+        let source = |member: &Member| Source {
+            name: member.name.clone(),
+            admin: member.addresses[ADMIN].clone(),
+            ensemble: Some(self.ensemble.clone()),
+            data: (member.name == self.member).then(|| self.data_folder()),
+            ..Source::default()
+        };
+        self.members.iter().map(source).collect()
+    }
+
     /// Whether this member refuses members without TLS.
     pub(crate) fn requires_peer_tls(&self) -> bool {
         self.peers_tls.certificate.is_some() && !self.peers_tls.client_optional
@@ -210,7 +230,7 @@ impl Configuration {
             limits: node::Limits {
                 bootstrap_listen: if self.is_on_loopback(PEER) { Duration::ZERO } else { BOOTSTRAP_LISTEN },
                 protocol_quotas: self.protocol_quotas(),
-                served_protocols: crate::deferred_start::served(self).count(),
+                served_protocols: self.served().count(),
                 ..self.adaptive_limits()
             },
         }
@@ -218,7 +238,7 @@ impl Configuration {
 
     /// Where and how this member keeps a continuous backup, if it does.
     pub(crate) fn backup_options(&self) -> Option<backup::BackupOptions> {
-        crate::backup_place::options(self).expect("a configuration with invalid keys of [backup] is refused")
+        backup_place::options(self).expect("a configuration with invalid keys of [backup] is refused")
     }
 }
 
@@ -236,98 +256,7 @@ impl Member {
     }
 }
 
-/// A configuration that may be used, and what is unwise in it.
-#[derive(Debug)]
-pub(crate) struct Loaded {
-    /// The checked configuration.
-    pub(crate) configuration: Configuration,
-    /// Advice: things that work and should not be so.
-    pub(crate) warnings: Vec<String>,
-}
-
-/// All that is wrong with a configuration, each with its place.
-#[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Refused(pub(crate) Vec<String>);
-
-impl fmt::Display for Refused {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(formatter, "{}", self.0.join("\n"))
-    }
-}
-
-impl std::error::Error for Refused {}
-
-/// The environment variable that names this member where its file does not, so that one file serves all members.
-const MEMBER: &str = "CONCLAVE_MEMBER";
-
 /// Whether `CONCLAVE_JOIN` stands for `join = true`. The Helm chart sets it once the cluster exists, without a change of the file.
 pub(crate) fn joins_by_environment() -> bool {
     std::env::var_os("CONCLAVE_JOIN").is_some_and(|value| value == "true")
-}
-
-/// Reads and checks a configuration file. All problems are reported together.
-pub(crate) fn load(path: &Path) -> Result<Loaded, Refused> {
-    load_as(path, None)
-}
-
-/// The same for the member of this name, whatever the file says.
-pub(crate) fn load_as(path: &Path, member: Option<&str>) -> Result<Loaded, Refused> {
-    let shown = path.display();
-    let text = settings::text::read(path).map_err(|problem| Refused(vec![format!("{shown}: {problem}")]))?;
-    let named = Named { member, otherwise: std::env::var(MEMBER).ok().filter(|name| !name.is_empty()) };
-    parse_as(path, &text, named)
-}
-
-/// The same for a member that is to start with the file. No port may then bypass a login.
-pub(crate) fn load_to_serve(path: &Path, member: Option<&str>) -> Result<Loaded, Refused> {
-    let loaded = load_as(path, member)?;
-    let refusals = loaded.configuration.access_refusals();
-    if refusals.is_empty() {
-        return Ok(loaded);
-    }
-    Err(Refused(refusals.iter().map(|problem| format!("{}: {problem}", path.display())).collect()))
-}
-
-/// Who this member is, from outside of its file.
-#[derive(Default)]
-struct Named<'a> {
-    /// Counts more than what the file says.
-    member: Option<&'a str>,
-    /// Counts if the file says nothing, and must not say anything else: of two answers one is a mistake.
-    otherwise: Option<String>,
-}
-
-/// Reads and checks the text of a configuration file that stands at `path`.
-pub(crate) fn parse(path: &Path, text: &str) -> Result<Loaded, Refused> {
-    parse_as(path, text, Named::default())
-}
-
-fn parse_as(path: &Path, text: &str, named: Named<'_>) -> Result<Loaded, Refused> {
-    let member = named.member.map(str::to_owned).or_else(|| named.otherwise.clone()).unwrap_or_default();
-    let mut configuration =
-        Configuration { base: path.parent().unwrap_or(Path::new("")).to_owned(), member, ..Configuration::default() };
-    let shown = path.display().to_string();
-    let mut problems = file::read(&shown, text, &mut configuration);
-
-    match (named.member, named.otherwise) {
-        (Some(member), _) => member.clone_into(&mut configuration.member),
-        (None, Some(otherwise)) if otherwise != configuration.member => problems.push(format!(
-            "{shown}: member = {:?} contradicts the environment variable {MEMBER} = {otherwise:?}: remove one of them",
-            configuration.member
-        )),
-        _ => {}
-    }
-
-    if problems.is_empty() {
-        configuration.derive_defaults();
-        configuration.inherit();
-        problems =
-            advice::contradictions(&configuration).into_iter().map(|problem| format!("{shown}: {problem}")).collect();
-    }
-    if !problems.is_empty() {
-        return Err(Refused(problems));
-    }
-
-    let warnings = advice::warnings(&configuration);
-    Ok(Loaded { configuration, warnings })
 }

@@ -5,16 +5,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::path::Path;
 
-use admin::{MemberLine, Order};
+use admin::{MemberLine, MembersReport, Order};
 use plumbing::address::host_part;
 use settings::KeyDescription;
 use settings::translation::{Address, is_loopback};
 
-use crate::backup_place::MEMBER;
+use super::backup_place::MEMBER;
 use crate::config::{Configuration, Keyed as _, Member, PEER, Port, common, offset_conflicts, ports, written};
 
 /// Conflicts of further ports that `order` would add to the list of members. The leader knows no offsets, so it cannot refuse them.
-pub(super) fn new_conflicts(ports: &[Port], members: &[MemberLine], order: &Order) -> Vec<String> {
+pub(crate) fn new_conflicts(ports: &[Port], members: &[MemberLine], order: &Order) -> Vec<String> {
     let set = |member: &mut Member, peer: Option<&String>, client: &BTreeMap<String, String>| {
         for port in ports {
             let address = if port.name == PEER { peer } else { client.get(port.name) };
@@ -52,8 +52,67 @@ pub(super) fn new_conflicts(ports: &[Port], members: &[MemberLine], order: &Orde
     offset_conflicts(ports, &members).into_iter().filter(|conflict| !before.contains(conflict)).collect()
 }
 
+/// The options of `conclave member add` that change the new member's file.
+#[derive(Default)]
+pub(crate) struct Addition {
+    pub(crate) zone: Option<String>,
+    /// `--host`: the member is set up like that of `--config`.
+    pub(crate) is_twin: bool,
+    /// `--replace`: the member takes the place of one with its name.
+    pub(crate) replaces: bool,
+}
+
+/// What stands where nobody knows how the others are configured.
+const ALONE: &str = "
+# This file lists the members only. Copy the other sections from another member's file: without the keys tls_*, this member
+# does not use TLS. `conclave member add --config FILE` copies them.
+";
+
+/// The configuration file that a new member starts with.
+pub(crate) fn file(
+    report: &MembersReport,
+    member: &MemberLine,
+    like: Option<&Configuration>,
+    addition: &Addition,
+) -> String {
+    let new = &member.name;
+    let mut zones = like.map(Configuration::zones).unwrap_or_default();
+    if !addition.replaces {
+        // A removed member of this name may have been elsewhere.
+        zones.remove(new);
+    }
+    zones.extend(addition.zone.clone().map(|zone| (new.clone(), zone)));
+
+    let quoted = |text: &str| toml::Value::String(text.to_owned()).to_string();
+    let mut text = format!(
+        "ensemble = {}\nmember = {}\n{}join = true\n",
+        quoted(&report.ensemble),
+        quoted(&member.name),
+        data(member, like)
+    );
+
+    for member in &report.members {
+        let _ = write!(text, "\n[[members]]\nid = {}\nname = {}\n", member.id, quoted(&member.name));
+        let _ = writeln!(text, "{PEER} = {}", quoted(&member.peer));
+        for (protocol, address) in &member.client {
+            let _ = writeln!(text, "{protocol} = {}", quoted(address));
+        }
+        if member.priority > 0 {
+            let _ = writeln!(text, "priority = {}", member.priority);
+        }
+        if let Some(zone) = zones.get(&member.name) {
+            let _ = writeln!(text, "zone = {}", quoted(zone));
+        } else if member.name == *new && !zones.is_empty() {
+            text += "# FILL IN: zone = \"NAME\"\n";
+        }
+    }
+
+    let Some(like) = like else { return text + ALONE };
+    text + &sections(member, like, addition.is_twin)
+}
+
 /// The line for the data folder.
-pub(super) fn data(new: &MemberLine, like: Option<&Configuration>) -> String {
+fn data(new: &MemberLine, like: Option<&Configuration>) -> String {
     let absolute = like.filter(|like| Path::new(&like.data).is_absolute());
     let folder = absolute.map_or_else(
         || new.name.clone(),
@@ -71,7 +130,7 @@ pub(super) fn data(new: &MemberLine, like: Option<&Configuration>) -> String {
 }
 
 /// All sections behind the list of members. A twin also gets the keys that are otherwise each member's own choice.
-pub(super) fn sections(new: &MemberLine, like: &Configuration, is_twin: bool) -> String {
+fn sections(new: &MemberLine, like: &Configuration, is_twin: bool) -> String {
     let is_own_file = |key: &str| Configuration::find(key).is_some_and(KeyDescription::names_own_file);
     let mut values = common(like);
     let mut taken = taken_ports(new, like, &values);

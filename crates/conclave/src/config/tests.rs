@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
+use super::load::{Named, Refused, parse_as};
 use super::*;
 use crate::protocols::FRONT_ENDS;
 

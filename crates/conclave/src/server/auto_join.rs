@@ -5,8 +5,7 @@ use std::sync::Arc;
 use admin::client::Credentials;
 use tokio::sync::watch;
 
-use crate::cluster::account_of_environment;
-use crate::config::{ADMIN, Configuration};
+use crate::config::{ADMIN, Configuration, account};
 
 const NO_BOOTSTRAP: &str = "this member has no data, and starts no new cluster because CONCLAVE_JOIN is true. If all data are \
                             lost, see \"All volumes lost\" in docs/kubernetes.md";
@@ -21,7 +20,7 @@ pub(crate) async fn run(configuration: Arc<Configuration>, member: node::Handle,
     let addresses = others.map(|listed| listed.addresses[ADMIN].clone()).collect();
     let credentials = || match configuration.encryption()? {
         Some(encryption) => Ok(Some(Credentials::Member(encryption))),
-        None => account_of_environment(),
+        None => account::of_environment(),
     };
     tokio::select! {
         () = admin::ask_to_join(member, addresses, credentials) => {}

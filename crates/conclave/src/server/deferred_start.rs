@@ -11,7 +11,7 @@ use tokio::time::sleep;
 use tracing::info;
 
 use crate::config::Configuration;
-use crate::protocols::FRONT_ENDS;
+use crate::protocols::protocol_id;
 
 /// How often a member looks whether an import is over.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -19,11 +19,6 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Whether this protocol's ports open only after an import.
 pub(crate) fn awaits(configuration: &Configuration, front_end: &FrontEnd) -> bool {
     configuration.protocols.of(front_end).awaits_import()
-}
-
-/// The number by which members know a protocol.
-pub(crate) fn protocol_id(front_end: &FrontEnd) -> ProtocolId {
-    front_end.default_protocol().id()
 }
 
 /// Waits until the import of this protocol is over.
@@ -45,7 +40,7 @@ pub(crate) async fn until_imported(front_end: &FrontEnd, member: &Handle) {
 /// # Errors
 /// One of them is served although its import is not over.
 pub(crate) fn check(configuration: &Configuration, member: &Handle) -> anyhow::Result<()> {
-    for front_end in served(configuration).filter(|front_end| !awaits(configuration, front_end)) {
+    for front_end in configuration.served().filter(|front_end| !awaits(configuration, front_end)) {
         if member.has_caught_up() && is_open(&member.view(), protocol_id(front_end)) == Some(false) {
             let name = front_end.name;
             bail!("the live import of {name} is not over: set {name}.awaits_import = true");
@@ -61,11 +56,6 @@ pub(crate) async fn until_refused(configuration: &Configuration, member: Handle)
         Ok(()) => std::future::pending().await,
         Err(error) => error,
     }
-}
-
-/// The protocols for which this member has an address.
-pub(crate) fn served(configuration: &Configuration) -> impl Iterator<Item = &'static FrontEnd> {
-    FRONT_ENDS.iter().copied().filter(|front_end| configuration.listen_on(front_end.name).is_some())
 }
 
 /// Whether the import of a protocol's data is over. `None`: there was none.

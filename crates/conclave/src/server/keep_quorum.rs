@@ -14,7 +14,7 @@ use admin::{Admin, Report, Stop, StopState};
 use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
-use super::members::{PAUSE, ask, is_healthy, one_may_stop};
+use super::peer_status::{PAUSE, ask, is_healthy, one_may_stop};
 
 /// How long a member waits without a sign of a quorum. It covers an election, and a name that cluster DNS has cached.
 const UNKNOWN_TIMEOUT: Duration = Duration::from_secs(40);

@@ -1,51 +1,25 @@
-//! `conclave serve`: runs one member from its configuration file. It opens the ports, starts the crates below and stops them in
-//! order; what a request means is none of its business.
+//! Start and stop of a member. It opens the ports, starts the crates below, waits for a signal, and stops them in order.
 
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 use admin::{Admin, Mount};
 use anyhow::Context as _;
-use frontend::{Component, FrontEnd, Listen, ListenError, Scope, bind};
+use frontend::{Component, Listen, ListenError, Scope, bind};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 use tracing::{info, warn};
 
+use super::admin_options::admin_options;
+use super::logging::{self, Logging};
+use super::open_files::{self, OpenFiles};
+use super::scopes::Scopes;
+use super::supervisor::{Supervisor, finish_loads};
+use super::{auto_join, deferred_start, fence, file_owner, keep_quorum, loopback, panics, systemd};
 use crate::config::{self, ADMIN, Configuration, PEER, ports};
-use crate::logging::Logging;
-use crate::open_files::{self, OpenFiles};
-use crate::parent_death::ParentDeath;
-use crate::protocols::{FRONT_ENDS, with_imports};
-use crate::scopes::Scopes;
-use crate::supervisor::{Supervisor, finish_loads};
-use crate::{deferred_start, logging, panics};
-
-/// Runs one member.
-#[derive(clap::Args)]
-pub(crate) struct Arguments {
-    /// Configuration file (TOML) of the member. `conclave config keys` lists its keys
-    #[arg(long, value_name = "FILE")]
-    config: PathBuf,
-    /// Name of the member. Overrides the key `member`, so that one file can serve all members
-    #[arg(long, value_name = "NAME")]
-    member: Option<String>,
-    /// Format of the log on standard error. The environment variable CONCLAVE_LOG sets the level: `error`, `warn`, `info`
-    /// (the default) or `debug`
-    #[arg(long, value_enum, default_value = "text")]
-    log: logging::Format,
-    #[command(flatten)]
-    pub(crate) parent_death: ParentDeath,
-}
-
-impl Arguments {
-    /// Reads the configuration, which sizes the runtime.
-    pub(crate) fn load(&self) -> Result<config::Loaded, config::Refused> {
-        config::load_to_serve(&self.config, self.member.as_deref())
-    }
-}
+use crate::protocols::{FRONT_ENDS, protocol_id, with_imports};
 
 /// How long a stopping member goes on for the calls of its clients that are under way.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
@@ -72,18 +46,18 @@ struct Servers {
 }
 
 /// Runs the member until it is told to stop or must stop by itself.
-pub(crate) async fn run(arguments: Arguments, loaded: config::Loaded) -> anyhow::Result<()> {
+pub(crate) async fn run(loaded: config::Loaded, log_format: logging::Format) -> anyhow::Result<()> {
     // Hooks of certificate renewal and log rotation send SIGHUP. The member needs no signal for either, and must not die of it.
     let _hangup = signal(SignalKind::hangup()).context("cannot handle SIGHUP")?;
     let _first_user = signal(SignalKind::user_defined1()).context("cannot handle SIGUSR1")?;
     let _second_user = signal(SignalKind::user_defined2()).context("cannot handle SIGUSR2")?;
-    let logging = Arc::new(logging::start(arguments.log)?);
+    let logging = Arc::new(logging::start(log_format)?);
     open_files::raise_limit();
     for warning in loaded.warnings.iter().chain(&OpenFiles::now().advice()) {
         warn!("{warning}");
     }
     let configuration = Arc::new(loaded.configuration);
-    crate::take_over::check_fence(&configuration.data_folder())?;
+    fence::check(&configuration.data_folder())?;
     info!("{}", configuration.sizing());
     let _audit = frontend::security::audit::start(&configuration.audit, &configuration.base, &configuration.member)
         .map_err(anyhow::Error::msg)?;
@@ -116,14 +90,14 @@ pub(crate) async fn run(arguments: Arguments, loaded: config::Loaded) -> anyhow:
         let may_terminate = async {
             terminated.recv().await;
             is_terminated = true;
-            crate::kubernetes::stop::until_not_needed(&admin, &servers.stop).await;
+            keep_quorum::until_not_needed(&admin, &servers.stop).await;
         };
         let signal = tokio::select! {
             _ = interrupted.recv() => "SIGINT",
             () = may_terminate => "SIGTERM",
             error = deferred_start::until_refused(&configuration, member.handle()) => return Err(error),
-            never = crate::systemd::report_start(member.handle()) => match never {},
-            error = crate::take_over::until_fenced(Arc::clone(&admin)) => return Err(error),
+            never = systemd::report_start(member.handle()) => match never {},
+            error = fence::until_fenced(Arc::clone(&admin)) => return Err(error),
             reason = member.failed() => match reason {
                 node::Fatal::Numbered(given) => {
                     number = Some(given);
@@ -134,7 +108,7 @@ pub(crate) async fn run(arguments: Arguments, loaded: config::Loaded) -> anyhow:
         };
         drop(admin);
         info!("{signal}: shutting down");
-        crate::systemd::note_stop(&member.handle());
+        systemd::note_stop(&member.handle());
         // Brokers and Redis servers need a leader whose front ends still run.
         member.hand_over().await;
         shutdown.send_replace(true);
@@ -175,7 +149,7 @@ async fn start(
     told_to_stop: &watch::Receiver<bool>,
 ) -> anyhow::Result<node::Running> {
     let admin_listener = bind(&configuration.listen_on(ADMIN).expect(REQUIRED)).await?.listen()?;
-    crate::preflight::refuse_loopback_name(configuration).await?;
+    loopback::refuse_loopback_name(configuration).await?;
     let encryption = configuration.encryption().context("peers.tls_*")?;
     let access = configuration.access_options()?;
     let admin = Arc::new(Admin::new(admin_options(configuration, scopes, encryption.clone(), access, &servers.stop)));
@@ -187,8 +161,8 @@ async fn start(
         admin: Arc::clone(&admin),
         stop: told_to_stop.clone(),
     };
-    for front_end in deferred_start::served(configuration) {
-        let supervisor = supervisor(front_end.into(), scopes.of(deferred_start::protocol_id(front_end)));
+    for front_end in configuration.served() {
+        let supervisor = supervisor(front_end.into(), scopes.of(protocol_id(front_end)));
         let opened =
             if deferred_start::awaits(configuration, front_end) { None } else { Some(supervisor.open().await?) };
         served.push((supervisor, opened));
@@ -218,7 +192,7 @@ async fn start(
             node::StartError::Listen { source, .. } => {
                 anyhow::Error::new(ListenError::new(&configuration.listen_on(PEER).expect(REQUIRED), source))
             }
-            other => crate::file_owner::explain_denial(other.into(), &data),
+            other => file_owner::explain_denial(other.into(), &data),
         })?;
     let handle = member.handle();
     scopes.connections.draw_on(handle.memory());
@@ -244,7 +218,7 @@ async fn start(
     }
     servers.admin.spawn(finish_loads(handle.clone(), told_to_stop.clone()));
     servers.admin.spawn(Arc::clone(scopes).watch_clients(handle.clone(), told_to_stop.clone()));
-    servers.admin.spawn(crate::member::join::run(Arc::clone(configuration), handle.clone(), told_to_stop.clone()));
+    servers.admin.spawn(auto_join::run(Arc::clone(configuration), handle.clone(), told_to_stop.clone()));
     admin.attach(&member);
     servers.attached = Some(Arc::clone(&admin));
     log_start(configuration);
@@ -287,76 +261,6 @@ fn log_start(configuration: &Configuration) {
     );
 }
 
-fn admin_options(
-    configuration: &Arc<Configuration>,
-    scopes: &Scopes,
-    encryption: Option<node::Encryption>,
-    access: admin::AccessOptions,
-    stop: &admin::StopState,
-) -> admin::Options {
-    let addresses = configuration.members.iter().map(|member| &member.addresses).chain([&configuration.listen]);
-    let hosts = addresses.flat_map(|addresses| addresses.values()).chain(&configuration.admin_hosts);
-
-    let protocol = |front_end: &&'static FrontEnd| {
-        let id = deferred_start::protocol_id(front_end);
-        admin::ProtocolOptions {
-            front_end,
-            id,
-            scope: Arc::clone(scopes.of(id)),
-            is_served: deferred_start::served(configuration).any(|served| served.name == front_end.name),
-            awaits_import: deferred_start::awaits(configuration, front_end),
-        }
-    };
-    let service = |(service, scope): &(&'static frontend::Service, _)| admin::ServiceOptions {
-        service,
-        scope: Arc::clone(scope),
-    };
-
-    admin::Options {
-        member: configuration.member.clone(),
-        ensemble: configuration.ensemble.clone(),
-        encryption,
-        hosts: hosts.chain(&configuration.console.listen).cloned().collect(),
-        anonymous_role: configuration.stranger_role(),
-        access,
-        timeout: configuration.clients.first_byte_timeout,
-        protocols: FRONT_ENDS.iter().map(protocol).collect(),
-        services: scopes.services.iter().map(service).collect(),
-        import_scope: Arc::clone(&scopes.import),
-        connection_limit: scopes.connections.limit(),
-        open_files: || {
-            let OpenFiles { open, limit } = OpenFiles::now();
-            (open, limit)
-        },
-        host: host_options(configuration, stop),
-    }
-}
-
-fn certificate_files(configuration: &Configuration) -> Vec<admin::CertificateFile> {
-    let file = |(key, file): (String, String)| {
-        let has_authorities = key.ends_with("_authorities");
-        let is_certificate = has_authorities || key.ends_with("tls_certificate") || key == "tls.certificate";
-        is_certificate.then(|| admin::CertificateFile { key, path: configuration.base.join(file), has_authorities })
-    };
-    config::common(configuration).into_iter().filter_map(file).collect()
-}
-
-fn host_options(configuration: &Arc<Configuration>, stop: &admin::StopState) -> admin::HostOptions {
-    admin::HostOptions {
-        data: configuration.data_folder(),
-        certificates: certificate_files(configuration),
-        members: crate::cluster::of_configuration(configuration),
-        zones: configuration.zones(),
-        memory_bytes: configuration.limits.memory_bytes,
-        short_memory_bytes: Some(configuration.adaptive_limits().short_memory_bytes()),
-        learner_limit: configuration.limits.learners,
-        backup: configuration.backup_options(),
-        template: Some(Arc::clone(configuration) as Arc<dyn admin::Template>),
-        settings: Some(Arc::clone(configuration) as Arc<dyn admin::Settings>),
-        stop: stop.clone(),
-    }
-}
-
 /// Waits until the member has caught up with its leader, unless that takes long.
 async fn until_ready(member: &node::Handle) {
     let mut status = member.status_changes();
@@ -385,29 +289,4 @@ async fn stop(member: node::Running, servers: Servers) {
 async fn ended_within(limit: Duration, mut listeners: JoinSet<()>) -> bool {
     let ended = async { while listeners.join_next().await.is_some() {} };
     timeout(limit, ended).await.is_ok()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_certificates_of_outgoing_connections_are_watched_too() {
-        use config::Keyed as _;
-        let expected = [
-            ("backup.s3_authorities", true),
-            ("eureka.peer_tls_certificate", false),
-            ("kafka.broker_tls_authorities", true),
-            ("peers.tls_certificate", false),
-            ("sentinel.server_tls_certificate", false),
-            ("tls.client_authorities", true),
-        ];
-        let mut configuration = Configuration::default();
-        for key in expected.iter().map(|(key, _)| *key).chain(["kafka.broker_tls_key"]) {
-            configuration.read(key, "a.pem").unwrap();
-        }
-        let files = certificate_files(&configuration);
-        let watched: Vec<_> = files.iter().map(|file| (file.key.as_str(), file.has_authorities)).collect();
-        assert_eq!(watched, expected);
-    }
 }

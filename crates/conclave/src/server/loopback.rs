@@ -4,31 +4,39 @@
 //! that the file does not name.
 
 use std::net::SocketAddr;
+use std::path::Path;
 use std::time::Duration;
 
-use node::{BoundPort, LOOKUP_TIMEOUT, Resolver};
+use node::{BoundPort, LOG_FOLDER, LOOKUP_TIMEOUT, Resolver};
 use settings::translation::Address;
 use tokio::task::JoinSet;
 use tracing::warn;
 
-use super::finding::{Check, Finding, Severity};
-use super::folder::has_data;
 use crate::config::{Configuration, PEER};
 
 /// The longest wait for the names of the peers. A name without an answer proves nothing.
 const PEERS_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// The message for a member that its peers cannot reach, by how sure that is.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Unreachable {
+    /// The member must not start.
+    Error(String),
+    /// The member may start.
+    Warning(String),
+}
+
 /// Fails if a new member would be unreachable, and warns for a member with data.
-pub(crate) async fn refuse_loopback_name(configuration: &Configuration) -> anyhow::Result<()> {
+pub(super) async fn refuse_loopback_name(configuration: &Configuration) -> anyhow::Result<()> {
     match check(configuration, &Resolver::default()).await {
-        Some(Finding { severity: Severity::Error, message, .. }) => anyhow::bail!(message),
-        Some(Finding { message, .. }) => warn!("{message}"),
+        Some(Unreachable::Error(message)) => anyhow::bail!(message),
+        Some(Unreachable::Warning(message)) => warn!("{message}"),
         None => {}
     }
     Ok(())
 }
 
-pub(super) async fn check(configuration: &Configuration, resolver: &Resolver) -> Option<Finding> {
+pub(crate) async fn check(configuration: &Configuration, resolver: &Resolver) -> Option<Unreachable> {
     let stated = &configuration.own().addresses[PEER];
     // With `listen.peer` or a loopback address in the file, the operator has chosen.
     let own = Address::read(stated).filter(|own| !own.is_loopback() && !configuration.listen.contains_key(PEER))?;
@@ -47,7 +55,12 @@ pub(super) async fn check(configuration: &Configuration, resolver: &Resolver) ->
     );
     // A member that has run before may be reached through a proxy on its machine.
     let has_run = has_data(&configuration.data_folder());
-    Some(if has_run { Finding::warning(Check::Address, message) } else { Finding::error(Check::Address, message) })
+    Some(if has_run { Unreachable::Warning(message) } else { Unreachable::Error(message) })
+}
+
+/// Whether a member has used the data folder.
+pub(crate) fn has_data(data: &Path) -> bool {
+    data.join(LOG_FOLDER).join("identity").exists()
 }
 
 /// The name of a member on another machine.
@@ -77,7 +90,7 @@ mod tests {
     use crate::config::parse;
 
     /// The finding for m1, on a machine whose `/etc/hosts` has `127.0.1.1 node1`.
-    async fn finding(hosts: [&str; 2], listen: &str, has_run: bool) -> Option<Finding> {
+    async fn finding(hosts: [&str; 2], listen: &str, has_run: bool) -> Option<Unreachable> {
         let folder = tempfile::tempdir().unwrap();
         if has_run {
             fs::create_dir_all(folder.path().join("d/log")).unwrap();
@@ -104,8 +117,8 @@ mod tests {
         let message = "node1 (members.peer of m1) resolves only to the loopback address 127.0.1.1, where m2 cannot reach it. Give \
                        node1 its network address in /etc/hosts, or set listen.peer = \"[::]:11\" and the other ports in [listen]";
         let hosts = ["node1", "203.0.113.77"];
-        assert_eq!(finding(hosts, "", false).await, Some(Finding::error(Check::Address, message)));
-        assert_eq!(finding(hosts, "", true).await, Some(Finding::warning(Check::Address, message)));
+        assert_eq!(finding(hosts, "", false).await, Some(Unreachable::Error(message.to_owned())));
+        assert_eq!(finding(hosts, "", true).await, Some(Unreachable::Warning(message.to_owned())));
     }
 
     #[tokio::test]

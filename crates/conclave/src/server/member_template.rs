@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use admin::{ADMIN, MemberLine, MembersReport, Order, Template};
 use plumbing::address::{bare, host_part};
 
-use super::{show, template};
+use crate::config::template::{self, Addition};
 use crate::config::{Configuration, PEER, ports};
 
 /// The end of the keys whose value is the hash of a password. All other secrets are in files of their own.
@@ -41,7 +41,7 @@ impl Template for Configuration {
             Some((key, _)) if key.ends_with(HASH) => format!("# FILL IN: {key}, as in the file of {}\n", self.member),
             _ => format!("{line}\n"),
         };
-        show::configuration(members, member, Some(self), None).lines().map(without_hash).collect()
+        template::file(members, member, Some(self), &Addition::default()).lines().map(without_hash).collect()
     }
 }
 

@@ -1,7 +1,7 @@
 //! The panic hook: a panic aborts the process, unless it is in a protocol's code. Knows no protocol by name.
 //!
 //! The hook does not catch anything. Tokio ends the task of a connection, the member rolls a decision back, and
-//! [`crate::supervisor`] starts a server again.
+//! [`crate::server::supervisor`] starts a server again.
 
 use std::backtrace::{Backtrace, BacktraceStatus};
 use std::panic::{PanicHookInfo, set_hook, take_hook};
@@ -12,7 +12,7 @@ use std::time::Instant;
 use frontend::Scope;
 use tracing::error;
 
-use crate::scopes::Scopes;
+use super::scopes::Scopes;
 
 /// After a panic in these crates, the member's own data may be wrong.
 const MEMBER_CRATES: [&str; 5] = ["raft", "log", "state", "member", "node"];

@@ -2,50 +2,14 @@
 //! by name.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use frontend::security::credentials::LoginLimit;
 use frontend::{ConnectionBudget, FrontEnd, Scope, Service, liveness::unreachable_clients, wait_for_shutdown};
 use node::{FileBudget, Handle, ProtocolId};
 use tokio::sync::watch::Receiver;
 
-use crate::config::Configuration;
-use crate::deferred_start;
-use crate::protocols::{FRONT_ENDS, SERVICES};
-
-/// Limits on the connections of clients.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct ClientLimits {
-    /// Connections of all protocols together.
-    pub(crate) connections: usize,
-    /// How long a new connection may be silent.
-    pub(crate) first_byte_timeout: Duration,
-    /// The failed logins after which an address is slowed.
-    pub(crate) login_attempts: usize,
-    /// The most worker threads of one runtime.
-    pub(crate) threads: usize,
-}
-
-impl ClientLimits {
-    /// The worker threads of one runtime on this machine. Tokio's variable stands for the number of cores.
-    pub(crate) fn workers(&self) -> usize {
-        let stated = std::env::var("TOKIO_WORKER_THREADS").ok().and_then(|count| count.parse().ok());
-        let cores = stated.or_else(|| std::thread::available_parallelism().ok());
-        cores.map_or(1, std::num::NonZero::get).min(self.threads)
-    }
-}
-
-impl Default for ClientLimits {
-    fn default() -> ClientLimits {
-        // One protocol gets 16,250 of them, at nearly 8 KiB each. With its 132 MiB of the default budget, that is below 256 MiB.
-        ClientLimits {
-            connections: 20_000,
-            first_byte_timeout: Duration::from_secs(30),
-            login_attempts: 10,
-            threads: 8,
-        }
-    }
-}
+use crate::config::{ClientLimits, Configuration};
+use crate::protocols::{FRONT_ENDS, SERVICES, protocol_id};
 
 /// The scopes of all protocols and services. Protocols that this member does not serve have one too, because it decides for them as leader.
 pub(crate) struct Scopes {
@@ -60,7 +24,7 @@ pub(crate) struct Scopes {
 impl Scopes {
     pub(crate) fn new(configuration: &Configuration) -> Scopes {
         let ClientLimits { connections, first_byte_timeout, login_attempts, .. } = configuration.clients;
-        let served = deferred_start::served(configuration).count();
+        let served = configuration.served().count();
         let files = FileBudget::of_process().clients;
         let budget = if files < connections {
             ConnectionBudget::new(files, served, "Allow more open files: LimitNOFILE= (systemd) or `ulimit -n`")
@@ -72,10 +36,7 @@ impl Scopes {
         let scope =
             |name| Scope::with_logins(name, budget.share(), first_byte_timeout, LoginLimit::new(login_attempts));
         Scopes {
-            front_ends: FRONT_ENDS
-                .iter()
-                .map(|protocol| (deferred_start::protocol_id(protocol), scope(protocol.name)))
-                .collect(),
+            front_ends: FRONT_ENDS.iter().map(|protocol| (protocol_id(protocol), scope(protocol.name))).collect(),
             services: SERVICES.iter().map(|service| (*service, scope(service.description.name))).collect(),
             import: scope("import"),
             connections: budget,

@@ -22,9 +22,9 @@ use tokio::task::JoinHandle;
 use tokio::time::sleep;
 use tracing::{error, info, warn};
 
+use super::deferred_start;
 use crate::config::{Configuration, Port};
-use crate::deferred_start;
-use crate::protocols::datasets;
+use crate::protocols::{datasets, protocol_id};
 
 /// The pause before a start after a failure, and between attempts to open the ports.
 const PAUSE: Duration = Duration::from_millis(100);
@@ -119,7 +119,7 @@ impl Supervisor {
     /// Serves the protocol's ports, and its view on the admin address. `None`: a load or an import has closed the protocol.
     pub(crate) async fn listen(&self, opened: Opened, member: &Handle) -> anyhow::Result<Option<Server>> {
         let Opened { threads, front_end } = opened;
-        let protocol = deferred_start::protocol_id(self.component.base());
+        let protocol = protocol_id(self.component.base());
         let view = member.view();
         let component = self.component;
 

@@ -9,8 +9,9 @@ use admin::source::{Source, of_report};
 use anyhow::{Context as _, bail};
 use settings::translation::{Address, LOOPBACK_HOST, host_of};
 
+use super::{config_variable, dev_defaults, take_over};
+use crate::config::account::{self, variable};
 use crate::config::{self, ADMIN, Configuration};
-use crate::{config_variable, dev};
 
 const ADMIN_VARIABLE: &str = "CONCLAVE_ADMIN";
 
@@ -61,7 +62,7 @@ impl Cluster {
 
     fn dev_folder(&self) -> Option<PathBuf> {
         let is_default = !self.is_named() && variable(ADMIN_VARIABLE).is_none() && self.config().is_none();
-        self.data.clone().or_else(|| (is_default && has_dev_folder()).then(dev::default_folder))
+        self.data.clone().or_else(|| (is_default && has_dev_folder()).then(dev_defaults::folder))
     }
 
     /// All members that the arguments lead to.
@@ -86,7 +87,7 @@ impl Cluster {
         };
         let of_members = configuration.and_then(|own| Some(own.base.join(own.peers_tls.client_authorities?)));
         let authority = self.authority().or(of_members);
-        account("--credentials", &file, authority).map(Some)
+        account::read("--credentials", &file, authority).map(Some)
     }
 
     /// The same for the login of a protocol's user, who may have only the CA.
@@ -122,13 +123,14 @@ impl Cluster {
     }
 
     fn account_file(&self) -> Option<PathBuf> {
-        let of_dev = || self.dev_folder().map(|folder| folder.join(dev::CREDENTIALS)).filter(|file| file.exists());
+        let of_dev =
+            || self.dev_folder().map(|folder| folder.join(dev_defaults::CREDENTIALS)).filter(|file| file.exists());
         self.credentials.clone().or_else(|| variable("CONCLAVE_CREDENTIALS")).or_else(of_dev)
     }
 }
 
 fn has_dev_folder() -> bool {
-    dev::default_folder().join("m1.toml").exists()
+    dev_defaults::folder().join("m1.toml").exists()
 }
 
 fn admin_address(typed: &str) -> anyhow::Result<String> {
@@ -138,32 +140,12 @@ fn admin_address(typed: &str) -> anyhow::Result<String> {
     Ok(address)
 }
 
-/// The account of `CONCLAVE_CREDENTIALS`, for a member that has no certificate.
-pub(crate) fn account_of_environment() -> anyhow::Result<Option<Credentials>> {
-    const NAME: &str = "CONCLAVE_CREDENTIALS";
-    variable(NAME).map(|file| account(NAME, &file, variable("CONCLAVE_ADMIN_CA"))).transpose()
-}
-
-/// The account in a file. `source` is the option or the variable that names the file.
-pub(crate) fn account(source: &'static str, file: &Path, authority: Option<PathBuf>) -> anyhow::Result<Credentials> {
-    let lines = settings::users::read(source, file)?;
-    let [line] = &lines[..] else {
-        bail!("{source} {} has {} users: it needs one line `user:password`", file.display(), lines.len());
-    };
-    let tls = authority.map(|file| tls::Connector::new(&file, None)).transpose().context("--admin-ca")?;
-    Ok(Credentials::account(&line.name, &line.password, tls))
-}
-
-fn variable(name: &str) -> Option<PathBuf> {
-    std::env::var_os(name).filter(|path| !path.is_empty()).map(PathBuf::from)
-}
-
 /// All members that the arguments lead to.
 async fn find(admin: &[String], config: Option<&Path>, data: Option<&Path>) -> anyhow::Result<Vec<Source>> {
     if admin.is_empty() && config.is_none() && data.is_none() {
         bail!(
             "missing cluster: set --admin HOST:PORT, --config FILE, or --data DIR for `conclave dev` (there is no {}/ here, and no {})",
-            dev::default_folder().display(),
+            dev_defaults::folder().display(),
             config_variable::PACKAGE_FILE
         );
     }
@@ -173,8 +155,8 @@ async fn find(admin: &[String], config: Option<&Path>, data: Option<&Path>) -> a
     let mut further: Vec<(String, String)> = Vec::new();
     if let Some(path) = config {
         let configuration = config::load(path)?.configuration;
-        let listed = of_configuration(&configuration);
-        sources.extend(crate::take_over::without_replaced(&configuration.data_folder(), listed).await);
+        let listed = configuration.sources();
+        sources.extend(take_over::without_replaced(&configuration.data_folder(), listed).await);
         further.extend(listened(&configuration).map(|own| (configuration.own().addresses[ADMIN].clone(), own)));
     }
     if let Some(folder) = data {
@@ -227,25 +209,13 @@ fn merged(sources: Vec<Source>) -> Vec<Source> {
     merged
 }
 
-/// The members that a configuration lists.
-pub(crate) fn of_configuration(configuration: &Configuration) -> Vec<Source> {
-    let source = |member: &config::Member| Source {
-        name: member.name.clone(),
-        admin: member.addresses[ADMIN].clone(),
-        ensemble: Some(configuration.ensemble.clone()),
-        data: (member.name == configuration.member).then(|| configuration.data_folder()),
-        ..Source::default()
-    };
-    configuration.members.iter().map(source).collect()
-}
-
 fn of_dev_folder(folder: &Path) -> anyhow::Result<Vec<Source>> {
     let shown = folder.display();
     let mut sources = Vec::new();
     for entry in std::fs::read_dir(folder).with_context(|| format!("cannot read folder {shown}"))? {
         let path = entry?.path();
         if path.extension().is_some_and(|extension| extension == "toml") {
-            sources.extend(of_configuration(&config::load(&path)?.configuration));
+            sources.extend(config::load(&path)?.configuration.sources());
         }
     }
     if sources.is_empty() {

@@ -24,7 +24,7 @@ pub(crate) fn file() -> Option<&'static Path> {
 /// Makes one of these files the default of `--config` in a command and in all below it.
 ///
 /// An image sets the variable whether or not the file is mounted. So a command that can do without the file takes it only if it exists.
-/// The global option belongs to [`Cluster`](crate::cluster::Cluster), whose other options win over the variable.
+/// The global option belongs to [`Cluster`](crate::commands::common::cluster::Cluster), whose other options win over the variable.
 pub(crate) fn as_default(command: Command) -> Command {
     let Some(file) = file().or_else(package_file) else { return command };
     let with_default = |option: Arg| {

@@ -2,31 +2,14 @@
 //! the part of the running members.
 
 use std::path::Path;
-use std::sync::Arc;
 use std::time::Duration;
 
 use admin::client::{get_json, get_json_slow};
 use admin::source::Source;
 use admin::take_over::{self, Cluster};
-use admin::{Admin, MembersReport, Report};
-use frontend::CommandError;
+use admin::{MembersReport, Report};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
-
-/// A restart does not help a fenced member, so it exits like a removed one.
-fn exit(message: String) -> anyhow::Error {
-    CommandError::Exit { message, exit_code: crate::REMOVED }.into()
-}
-
-/// Refuses the start of a fenced member.
-pub(crate) fn check_fence(data: &Path) -> anyhow::Result<()> {
-    take_over::fenced(data).map_or(Ok(()), |message| Err(exit(message)))
-}
-
-/// Resolves once a survivor has fenced this member.
-pub(crate) async fn until_fenced(admin: Arc<Admin>) -> anyhow::Error {
-    exit(take_over::until_fenced(admin).await)
-}
 
 /// The name of a member that answers with a quorum of this cluster.
 pub(crate) async fn serving_member(old: &Cluster, limit: Duration) -> Option<String> {

@@ -13,7 +13,7 @@ use settings::translation::Address;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
-use super::{ADMIN, Configuration, Member, PEER, Port, ports, written};
+use crate::config::{ADMIN, Configuration, Member, PEER, Port, ports, written};
 
 /// A higher one would move Sentinel's port among those that Linux gives to outgoing connections.
 pub(super) const PORT_OFFSET_MOST: u16 = 6000;
@@ -23,7 +23,7 @@ type Edits = Vec<(Range<usize>, String)>;
 
 impl Member {
     /// The host of its peer address. An IPv6 address has brackets.
-    pub(crate) fn host(&self) -> &str {
+    pub(super) fn host(&self) -> &str {
         host_part(&self.addresses[PEER])
     }
 

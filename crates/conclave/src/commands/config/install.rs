@@ -11,7 +11,8 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, bail, ensure};
 
-use super::{edit, invalid_files, unreadable_files, unusable_certificates};
+use super::edit;
+use crate::config::{invalid_files, unreadable_files, unusable_certificates};
 use crate::terminal;
 
 /// The folder in which the new files are checked, beside the configuration file.
@@ -66,7 +67,7 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
 
 /// The configuration file comes last, so that it never names a missing file.
 fn changes(arguments: &Arguments, config: &Path, folder: &Path) -> anyhow::Result<Vec<Change>> {
-    let configuration = super::load(config)?.configuration;
+    let configuration = crate::config::load(config)?.configuration;
     let own = &configuration.member;
     if let Some(other) = arguments.member.as_ref().filter(|name| *name != own) {
         bail!("this machine is the member {own}, and these files are for {other}: nothing was changed");
@@ -131,7 +132,7 @@ async fn install(changes: &[Change], config: &Path, stage: &Path) -> anyhow::Res
 }
 
 async fn check(config: &Path) -> anyhow::Result<()> {
-    let configuration = super::load(config)?.configuration;
+    let configuration = crate::config::load(config)?.configuration;
     let mut problems = unusable_certificates(&configuration).await;
     problems.extend(invalid_files(&configuration, &unreadable_files(&configuration)));
     ensure!(problems.is_empty(), "{}", problems.join("\n"));

@@ -18,6 +18,7 @@ use settings::translation::Address;
 use tokio::runtime::Runtime;
 
 use super::{Arguments, shown};
+use crate::commands::common::runtime;
 use crate::protocols::components;
 
 /// The time for which a command waits for a member with a quorum, once it has had an answer.
@@ -55,7 +56,7 @@ pub(super) fn split_path(path: &[u8]) -> anyhow::Result<(&'static str, &[u8])> {
 
 /// The status of the first member that answers.
 pub(super) fn first_report(arguments: &Arguments) -> anyhow::Result<Report> {
-    crate::runtime()?.block_on(async {
+    runtime()?.block_on(async {
         let mut problems = Vec::new();
         for source in arguments.cluster.find_own_first().await? {
             match source.status().await {
@@ -105,7 +106,7 @@ impl Client {
             operation: Operation::Count,
         };
 
-        let runtime = crate::runtime()?;
+        let runtime = runtime()?;
         let mut sources = runtime.block_on(arguments.cluster.find_own_first())?;
         sources.sort_by_key(|source| !source.is_named);
         let credentials = arguments.cluster.credentials_or_authority()?;

@@ -25,7 +25,7 @@ use frontend::view::browser::restore::Selection;
 use serde_json::json;
 
 use self::client::{Client, split_path};
-use crate::cluster::Cluster;
+use crate::commands::common::cluster::Cluster;
 use crate::terminal;
 
 /// No protocol takes a larger value.

@@ -13,9 +13,10 @@ use frontend::view::browser::restore::{Moment, Saved, SavedQuery, Selection};
 use super::Prefix;
 use super::client::{Client, saved_pages};
 use super::plan::{self, Confirmation, Source};
-use crate::cluster::Cluster;
-use crate::snapshot::{self, SecretKey};
-use crate::{backup_place, config, protocols, terminal};
+use crate::commands::common::backup_file::{self, SecretKey};
+use crate::commands::common::cluster::Cluster;
+use crate::config::backup_place;
+use crate::{config, protocols, terminal};
 
 // A description here would replace that of the command.
 #[derive(clap::Args)]
@@ -29,7 +30,7 @@ pub(super) struct Arguments {
     #[arg(long, value_name = "FILE|DIR|URL")]
     from: Option<PathBuf>,
     /// ID of the cluster, if the folder has backups of several [default: the last one that had the moment]
-    #[arg(long, value_name = "HEX", value_parser = crate::restore::parse_ensemble, requires = "from")]
+    #[arg(long, value_name = "HEX", value_parser = crate::commands::restore::parse_ensemble, requires = "from")]
     ensemble: Option<u64>,
     #[command(flatten)]
     key: SecretKey,
@@ -115,7 +116,7 @@ fn read_backup(from: &Path, arguments: &Arguments, cluster: &Cluster, protocol: 
                 Moment::UnixMilliseconds(time) => Until::UnixMilliseconds(time),
             };
             let backup::Restored { state, last: (term, index), .. } =
-                crate::restore::replay(&place, arguments.ensemble, until)?;
+                crate::commands::restore::replay(&place, arguments.ensemble, until)?;
             Backup { taken_at: (index, term), state }
         }
         _ => {
@@ -127,6 +128,6 @@ fn read_backup(from: &Path, arguments: &Arguments, cluster: &Cluster, protocol: 
         }
     };
 
-    snapshot::complete(from, &mut backup, protocol)?;
+    backup_file::complete(from, &mut backup, protocol)?;
     Ok(backup)
 }

@@ -17,7 +17,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use super::Event;
 use super::narration::ClusterState;
 use super::plan::{Plan, Planned};
-use crate::parent_death;
+use crate::commands::common::parent_death;
 
 /// What the members' keepers are to do.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd)]

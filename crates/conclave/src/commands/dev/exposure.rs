@@ -8,11 +8,9 @@ use std::path::Path;
 use anyhow::Context as _;
 use settings::translation::{LOOPBACK_HOST, host_of, is_any};
 
-use crate::config::{self, ADMIN, Port};
-
-/// The file in the folder with the operator's line `user:password`. Commands that find the folder use it.
-/// `dev` deletes this file, so it has a name that no file of a user has.
-pub(crate) const CREDENTIALS: &str = "conclave-dev.credentials";
+use crate::commands::common::dev_defaults::CREDENTIALS;
+use crate::commands::config::init::password;
+use crate::config::{ADMIN, Port};
 
 /// The values of `--host` and `--advertise`.
 pub(super) struct Exposure {
@@ -64,7 +62,8 @@ pub(super) fn write_credentials(folder: &Path) -> anyhow::Result<()> {
     if path.metadata().is_ok_and(|file| file.len() > 0) {
         return Ok(());
     }
-    let line = format!("operator:{}\n", config::init::password()?);
-    let written = crate::snapshot::create(&path).and_then(|mut file| file.write_all(line.as_bytes()));
+    let line = format!("operator:{}\n", password()?);
+    let written =
+        crate::commands::common::output_file::create(&path).and_then(|mut file| file.write_all(line.as_bytes()));
     written.with_context(|| format!("cannot write {}", path.display()))
 }

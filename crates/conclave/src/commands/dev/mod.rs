@@ -31,12 +31,11 @@ use clap::builder::{PossibleValuesParser, TypedValueParser as _};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::mpsc;
 
+use crate::commands::common::dev_defaults::{CREDENTIALS, FOLDER};
+use crate::commands::common::parent_death::ParentDeath;
 use crate::config::{self, ADMIN};
-use crate::console_link;
-use crate::parent_death::ParentDeath;
 use crate::terminal::{self, Paint, Style};
 use children::Children;
-pub(crate) use exposure::CREDENTIALS;
 use exposure::Exposure;
 use folder::Folder;
 use narration::ClusterState;
@@ -80,15 +79,9 @@ pub(crate) struct Arguments {
 }
 
 const MEMBERS: usize = 3;
-const FOLDER: &str = "conclave-data";
 
 /// One value of an option, which a later one replaces.
 type Names = Vec<&'static str>;
-
-/// The folder without `--data`.
-pub(crate) fn default_folder() -> PathBuf {
-    crate::container::dev_variable("data").unwrap_or_else(|| FOLDER.to_owned()).into()
-}
 
 fn protocol_names(text: &str) -> anyhow::Result<Names> {
     let names = text.split([',', ' ']).filter(|name| !name.is_empty());
@@ -188,10 +181,11 @@ async fn console_address(plan: &Plan) -> Option<String> {
     }
     let source = Source { name: first.name.clone(), admin: first.addresses[ADMIN].clone(), ..Source::default() };
     let of_member = configuration.encryption().ok().flatten().map(admin::client::Credentials::Member);
-    let of_operator = || crate::cluster::account("admin.operators_file", &plan.folder.join(CREDENTIALS), None).ok();
+    let of_operator =
+        || crate::config::account::read("admin.operators_file", &plan.folder.join(CREDENTIALS), None).ok();
     let credentials = of_member.or_else(of_operator);
     // The user may try the other lines first, so the link lasts long.
-    let link = console_link::link(&source, credentials.as_ref(), console::LINK_SECONDS_MAX, None).await;
+    let link = crate::commands::console::link(&source, credentials.as_ref(), console::LINK_SECONDS_MAX, None).await;
     // With a lower admin.anonymous_role the member gives no link, and the console opens without a login.
     Some(link.unwrap_or_else(|_| format!("http://{}/console/", source.admin)))
 }

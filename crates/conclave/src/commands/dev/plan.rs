@@ -11,8 +11,9 @@ use plumbing::address::port_part;
 use settings::{Addresses, LEAST_MEMORY_BYTES, MIB};
 
 use super::MEMBERS;
-use super::exposure::{self, CREDENTIALS, Exposure};
+use super::exposure::{self, Exposure};
 use super::folder::Folder;
+use crate::commands::common::dev_defaults::CREDENTIALS;
 use crate::config::{self, ADMIN, Configuration, PEER, Port, ports};
 use crate::protocols::FRONT_ENDS;
 

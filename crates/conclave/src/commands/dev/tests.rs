@@ -5,10 +5,11 @@ use std::collections::BTreeMap;
 use admin::{ChangeReport, Report};
 use settings::Addresses;
 
-use super::exposure::{CREDENTIALS, Exposure};
+use super::exposure::Exposure;
 use super::folder::Folder;
 use super::narration::ClusterState;
 use super::plan::{Plan, Ports, Wishes};
+use crate::commands::common::dev_defaults::CREDENTIALS;
 use crate::config::{self, Port};
 
 fn ports<'a>(addresses: &'a [Addresses], port: &str) -> Vec<&'a str> {

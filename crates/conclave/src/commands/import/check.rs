@@ -15,8 +15,9 @@ use settings::kind::read_bytes;
 use settings::translation::request_limits::{CHANGE_ROOM_BYTES, REQUEST_BYTES_MAX, REQUEST_FRAME_BYTES};
 use toml::{Table, Value};
 
+use crate::commands::common::runtime;
 use crate::config::{self, Configuration, Keyed as _};
-use crate::{deferred_start, protocols, terminal};
+use crate::{protocols, terminal};
 
 const MEMORY: &str = "limits.memory_bytes";
 const HARD_QUOTA: &str = "quota.hard_bytes";
@@ -44,7 +45,7 @@ pub(crate) fn run(name: &str, ask: &SurveyServers, arguments: &ArgMatches) -> an
     ensure!(configuration.listen_on(name).is_some(), "{file} does not serve {name}: add members.{name}");
     let text = settings::text::read(&path).map_err(anyhow::Error::msg)?;
     let section = configuration.protocols.of(protocols::named(name)?);
-    let mut survey = crate::runtime()?.block_on(ask(arguments, section)).map_err(protocols::with_login_hint)?;
+    let mut survey = runtime()?.block_on(ask(arguments, section)).map_err(protocols::with_login_hint)?;
     let lines = compare(name, &text, &configuration, &mut survey);
     survey.problems.extend(fewer_members(configuration.members.len(), survey.servers).filter(|_| !flags.fewer_members));
 
@@ -84,7 +85,7 @@ fn compare(name: &str, text: &str, configuration: &Configuration, survey: &mut S
     let reason = format!("a member can get {connections} connections");
     survey.load(&format!("{name}.connections"), connections, &reason);
     let limit = configuration.clients.connections;
-    let share = ConnectionBudget::new(limit, deferred_start::served(configuration).count(), "").largest_share();
+    let share = ConnectionBudget::new(limit, configuration.served().count(), "").largest_share();
     let least = connections.saturating_mul(limit as u64).div_ceil(share as u64);
     survey.load("limits.client_connections", least, &format!("{reason}, and {name} may have {share}"));
 

@@ -1,24 +1,22 @@
-//! `conclave import follow` and `conclave import open`: data of another system come to the members while it still runs. A protocol reads
-//! the other system; this brings what it read to any member. Knows no row.
+//! `conclave import follow`: copies the data of another system to the members while it still runs. A protocol reads that system,
+//! and this command brings the data to any member.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 
 use admin::ImportLine;
-use admin::client::Credentials;
-use admin::client::{HttpError, exchange, get_json, get_json_slow};
+use admin::client::get_json;
 use admin::source::Source;
 use anyhow::{Context as _, Error, bail, ensure};
 use clap::{ArgMatches, FromArgMatches as _};
-use frontend::migration::live::{self, Batch, ImportWriter, NoAnswer, Stage, Target, load};
+use frontend::migration::live::{self, NoAnswer, Stage, Target, load};
 use frontend::migration::survey::fewer_members;
-use frontend::{BoxFuture, FollowData, FrontEnd};
-use hyper::StatusCode;
+use frontend::{BoxFuture, FollowData};
 use hyper::body::Bytes;
 
-use crate::cluster::Cluster;
-use crate::snapshot::load::{amount, look};
-use crate::{deferred_start, protocols, terminal};
+use crate::commands::common::cluster::Cluster;
+use crate::commands::common::cluster_client::{ClusterClient, amount, connect_cluster, look};
+use crate::commands::common::runtime;
+use crate::{protocols, terminal};
 
 // What the program adds to each command of `conclave import follow`. A description here would replace that of the command.
 #[derive(clap::Args)]
@@ -45,23 +43,10 @@ struct Replacing {
     yes: bool,
 }
 
-/// Opens the ports of a protocol.
-#[derive(clap::Args)]
-pub(crate) struct OpenArguments {
-    /// The protocol, as in `conclave import follow`
-    protocol: String,
-    /// Open although the last changes may be missing, for instance because the source is lost. Revisions jump ahead,
-    /// so that clients read everything again
-    #[arg(long)]
-    new_history: bool,
-    #[command(flatten)]
-    cluster: Cluster,
-}
-
 /// Copies until both sides are equal, and returns a report.
-pub(crate) fn follow(name: &str, follow: &FollowData, arguments: &ArgMatches) -> anyhow::Result<String> {
+pub(crate) fn run(name: &str, follow: &FollowData, arguments: &ArgMatches) -> anyhow::Result<String> {
     let members = Members::from_arg_matches(arguments)?;
-    crate::runtime()?.block_on(async {
+    runtime()?.block_on(async {
         let reached = connect_cluster(&members.cluster).await?;
         closed_everywhere(name, &reached.members, &members).await?;
         let destination = Destination { cluster: reached, protocol: name.to_owned(), flags: members };
@@ -101,7 +86,7 @@ impl Target for Destination {
 
 /// Shows the data that the cluster has of a protocol, asks, and deletes them.
 async fn delete_earlier_data(name: &str, reached: &ClusterClient, is_confirmed: bool) -> anyhow::Result<()> {
-    let protocol = deferred_start::protocol_id(protocols::named(name)?);
+    let protocol = protocols::protocol_id(protocols::named(name)?);
     let import = live::fetch_status(reached, protocol).await.map_err(Error::msg)?;
     let (cluster, report) = look(reached).await?;
     let present =
@@ -120,51 +105,6 @@ async fn delete_earlier_data(name: &str, reached: &ClusterClient, is_confirmed: 
         terminal::confirm(false)?;
     }
     load::reset(reached, protocol).await.map_err(Error::msg)
-}
-
-/// Has the members serve the clients of a protocol.
-pub(crate) async fn open(arguments: &OpenArguments) -> anyhow::Result<()> {
-    let name = &arguments.protocol;
-    let front_end = protocols::named(name)?;
-    let reached = Arc::new(connect_cluster(&arguments.cluster).await?);
-    let checked = if arguments.new_history {
-        Some("warning: --new-history: the last writes that the source acknowledged may be missing".to_owned())
-    } else {
-        check_source(front_end, &reached).await?
-    };
-    let has_copied_all = |position: &[u8]| (front_end.import.has_copied_all)(position);
-    let opened = live::open(&*reached, deferred_start::protocol_id(front_end), arguments.new_history, has_copied_all);
-    let revision = opened.await.map_err(Error::msg)?;
-    terminal::print_line(&format!(
-        "{name} clients are served from revision {revision} on. Each member opens its port as soon as the address is free"
-    ));
-    if let Some(line) = checked {
-        terminal::print_line(&line);
-    }
-    Ok(())
-}
-
-/// Refuses a finished import whose source went on. Otherwise returns a line that says how far its data reach.
-async fn check_source(front_end: &FrontEnd, reached: &Arc<ClusterClient>) -> anyhow::Result<Option<String>> {
-    let protocol = deferred_start::protocol_id(front_end);
-    let standing = live::fetch_status(&**reached, protocol).await.map_err(Error::msg)?;
-    let Some(finished) = standing.filter(|standing| standing.stage == Stage::Equal) else { return Ok(None) };
-    let why = match (front_end.import.check_source)(&finished).await {
-        Ok(line) => return Ok(Some(line)),
-        Err(why) => {
-            format!("{why}. Nothing was opened: run `conclave import follow {} --finish` again", front_end.name)
-        }
-    };
-    // The members note it, because a source that is stopped later cannot tell it again.
-    let noted = async {
-        let mut import_writer = ImportWriter::begin(reached.clone(), protocol).await?;
-        if import_writer.status() == Some(&finished) {
-            import_writer.write(&Batch::new(protocol), finished.revision, &finished.position, false).await?;
-        }
-        Ok::<(), String>(())
-    };
-    noted.await.map_err(Error::msg).with_context(|| why.clone())?;
-    bail!(why)
 }
 
 /// Refuses to copy to members that would serve a part of the data.
@@ -200,71 +140,6 @@ async fn closed_everywhere(name: &str, sources: &[Source], flags: &Members) -> a
         );
     }
     Ok(())
-}
-
-/// The members that take the data.
-pub(crate) struct ClusterClient {
-    pub(crate) members: Vec<Source>,
-    pub(crate) credentials: Option<Credentials>,
-    /// Which of them answered last.
-    place: AtomicUsize,
-}
-
-pub(crate) async fn connect_cluster(cluster: &Cluster) -> anyhow::Result<ClusterClient> {
-    let client = ClusterClient::new(cluster.find_own_first().await?, cluster.credentials()?);
-    client.check_role().await?;
-    Ok(client)
-}
-
-impl ClusterClient {
-    pub(crate) fn new(members: Vec<Source>, credentials: Option<Credentials>) -> ClusterClient {
-        ClusterClient { members, credentials, place: AtomicUsize::new(0) }
-    }
-
-    /// Fails if each member refuses the caller. Its requests would otherwise be repeated for minutes, as during an election.
-    async fn check_role(&self) -> anyhow::Result<()> {
-        let mut refusal = Ok(());
-        for member in &self.members {
-            let authentication = member.authentication(self.credentials.as_ref());
-            let answer = get_json_slow::<serde_json::Value>(&member.admin, authentication, "/accounts").await;
-            let status = answer.as_ref().err().and_then(Error::downcast_ref::<HttpError>).map(|error| error.status);
-            if !matches!(status, Some(StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN)) {
-                return Ok(());
-            }
-            refusal = answer.map(drop);
-        }
-        refusal
-    }
-}
-
-impl Target for ClusterClient {
-    /// Asks one member after another until one answers.
-    fn submit(&self, order: Bytes) -> BoxFuture<'_, Result<Bytes, NoAnswer>> {
-        Box::pin(async move {
-            let mut reasons = Vec::new();
-            for _ in &self.members {
-                let place = self.place.load(Ordering::Relaxed) % self.members.len();
-                let member = &self.members[place];
-                match exchange(
-                    &member.admin,
-                    member.authentication(self.credentials.as_ref()),
-                    "/import",
-                    order.clone(),
-                )
-                .await
-                {
-                    Ok(answer) => return Ok(answer),
-                    Err(error) => reasons.push(format!("{error:#}")),
-                }
-                self.place.store(place + 1, Ordering::Relaxed);
-            }
-            Err(NoAnswer { reasons })
-        })
-    }
-
-    fn print(&self, line: &str) {
-        terminal::print_line(line);
-    }
 }
 
 #[cfg(test)]

@@ -11,10 +11,12 @@ use admin::client::{Credentials, get_json_slow};
 use admin::source::Source;
 use anyhow::{Context as _, bail, ensure};
 
-use super::members::{ANSWER_TIMEOUT, ask_until, have_quorum, is_healthy, one_may_stop};
+use super::members::{ANSWER_TIMEOUT, ask_until, have_quorum};
 use super::read_unchecked;
+use crate::commands::common::runtime;
 use crate::config::{self, Configuration};
-use crate::{cluster, terminal};
+use crate::server::peer_status::{is_healthy, one_may_stop};
+use crate::terminal;
 
 /// The file beside a configuration file with the checksum of the pods' template, or with the word `stopped`.
 const POD_CHECKSUM: &str = "pod-checksum";
@@ -39,7 +41,7 @@ pub(crate) struct Arguments {
 }
 
 pub(super) fn run(arguments: &Arguments) -> anyhow::Result<()> {
-    crate::runtime()?.block_on(check(arguments)).context("the upgrade is refused, and no pod was changed")?;
+    runtime()?.block_on(check(arguments)).context("the upgrade is refused, and no pod was changed")?;
     terminal::print_line("the upgrade may go on");
     Ok(())
 }
@@ -60,7 +62,7 @@ async fn check(arguments: &Arguments) -> anyhow::Result<()> {
         return Ok(());
     }
 
-    let sources = cluster::of_configuration(&new);
+    let sources = new.sources();
     let are_ready = |reports: &[Report]| have_quorum(reports) && check_voters(&new, reports).is_ok();
     let reports = ask_until(&sources, ANSWER_TIMEOUT, are_ready).await;
     if !have_quorum(&reports) {

@@ -7,8 +7,9 @@ use anyhow::{Context as _, ensure};
 use serde_json::json;
 
 use super::members::{ANSWER_TIMEOUT, ask_until, have_quorum};
-use super::{Api, object_name, resize};
-use crate::{cluster, config, terminal};
+use super::{Api, RunCommand, object_name, resize};
+use crate::commands::common::runtime;
+use crate::{config, terminal};
 
 /// The wait for a new cluster. Helm gives a hook 5 minutes.
 const BOOTSTRAP_TIMEOUT: Duration = Duration::from_secs(240);
@@ -29,12 +30,12 @@ pub(crate) struct Arguments {
     record: Option<String>,
 }
 
-pub(super) fn run(arguments: &Arguments) -> anyhow::Result<()> {
-    let sources = cluster::of_configuration(&config::load(&arguments.config)?.configuration);
+pub(super) fn run(arguments: &Arguments, run_command: RunCommand) -> anyhow::Result<()> {
+    let sources = config::load(&arguments.config)?.configuration.sources();
     // A mounted file can be stale, and an edited manifest can have more members than its Job knows.
     let size = u64::from(arguments.pods).max(sources.len() as u64);
     let record = arguments.record.as_deref().filter(|_| !config::joins_by_environment());
-    let reports = crate::runtime()?.block_on(async {
+    let reports = runtime()?.block_on(async {
         let Some(name) = record else { return Ok(ask_until(&sources, ANSWER_TIMEOUT, |reports| !reports.is_empty()).await) };
         let reports = ask_until(&sources, BOOTSTRAP_TIMEOUT, have_quorum).await;
         ensure!(
@@ -46,7 +47,7 @@ pub(super) fn run(arguments: &Arguments) -> anyhow::Result<()> {
     })?;
     let mut members = reports.iter().flat_map(|report| &report.members);
     if members.any(|member| is_of_deleted_pod(member.id, &member.name, &arguments.service, size)) {
-        return resize(size, &arguments.config);
+        return resize(size, &arguments.config, run_command);
     }
     // The upgrade may be the repair of these pods, so it must not fail.
     terminal::print_line(if reports.is_empty() { "no member answers" } else { "no member to remove" });

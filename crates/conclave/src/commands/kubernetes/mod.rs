@@ -1,20 +1,20 @@
 //! `conclave kubernetes`: the commands of the Helm chart's Jobs, so that they need no other image. Knows no template of the chart.
-//! [`stop`] is the part that runs in a member.
+//! [`crate::server`] has the part that runs in a member: `keep_quorum`.
 
 mod api;
 mod check;
 mod finish;
 mod members;
-pub(crate) mod stop;
 
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, bail};
-use clap::Parser as _;
 use serde_json::{Value, json};
 
-use crate::config::init::{certificates::Authority, password};
+use crate::commands::common::runtime;
+use crate::commands::config::init::certificates::Authority;
+use crate::commands::config::init::password;
 use crate::terminal;
 use api::Api;
 
@@ -66,10 +66,13 @@ fn object_name(text: &str) -> Result<String, &'static str> {
     is_name.then(|| text.to_owned()).ok_or("use 1 to 253 small letters, digits and hyphens")
 }
 
-pub(crate) fn run(task: Task) -> anyhow::Result<()> {
+/// Runs another command of the program, given without the word `conclave`.
+type RunCommand = fn(&[&str]) -> anyhow::Result<()>;
+
+pub(crate) fn run(task: Task, run_command: RunCommand) -> anyhow::Result<()> {
     match task {
         Task::Secret { name, service } => {
-            let is_new = crate::runtime()?.block_on(create_secret(&Api::of_pod()?, &name, &service))?;
+            let is_new = runtime()?.block_on(create_secret(&Api::of_pod()?, &name, &service))?;
             terminal::print_line(&format!(
                 "the Secret {name} {}",
                 if is_new { "is created" } else { "exists already" }
@@ -82,24 +85,20 @@ pub(crate) fn run(task: Task) -> anyhow::Result<()> {
                 terminal::print_line("no member to remove");
                 return Ok(());
             }
-            resize(members.into(), &config)
+            resize(members.into(), &config, run_command)
         }
-        Task::Finish(arguments) => finish::run(&arguments),
+        Task::Finish(arguments) => finish::run(&arguments, run_command),
         Task::Alone { other_claim, command } => {
             if !other_claim.is_empty() {
-                crate::runtime()?.block_on(refuse_claims(&Api::of_pod()?, &other_claim))?;
+                runtime()?.block_on(refuse_claims(&Api::of_pod()?, &other_claim))?;
             }
             run_command(&command.iter().map(String::as_str).collect::<Vec<_>>())
         }
     }
 }
 
-fn resize(members: u64, config: &Path) -> anyhow::Result<()> {
+fn resize(members: u64, config: &Path, run_command: RunCommand) -> anyhow::Result<()> {
     run_command(&["member", "resize", &members.to_string(), "--config", &config.to_string_lossy()])
-}
-
-fn run_command(words: &[&str]) -> anyhow::Result<()> {
-    crate::run(crate::Arguments::try_parse_from(["conclave"].iter().chain(words))?.command)
 }
 
 /// The running pods' file, if it exists. Checks no key: after a rollback, this program is older than the file.

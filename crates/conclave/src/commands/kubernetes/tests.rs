@@ -104,7 +104,7 @@ async fn a_new_cluster_begins_only_if_the_other_claims_are_known_to_be_gone() {
 fn an_upgrade_that_does_not_shrink_needs_no_cluster_and_no_valid_file() {
     let folder = tempfile::tempdir().unwrap();
     let config = folder.path().join("conclave.toml");
-    let shrink = |members| run(Task::Shrink { members, config: config.clone() });
+    let shrink = |members| run(Task::Shrink { members, config: config.clone() }, crate::commands::run_nested);
     shrink(1).unwrap();
     std::fs::write(&config, format!("key_of_a_newer_version = 1\n{}", "[[members]]\n".repeat(3))).unwrap();
     shrink(3).unwrap();

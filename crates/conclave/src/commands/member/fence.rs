@@ -45,7 +45,9 @@ pub(super) async fn choose(
 
 /// Warns and gives true if the old cluster has a quorum. Only a fence is refused then: drills make a second cluster on purpose.
 pub(super) async fn check_lost(old: &Cluster, fence: bool, force: bool) -> anyhow::Result<bool> {
-    let Some(name) = crate::take_over::serving_member(old, ANSWER_TIMEOUT).await else { return Ok(false) };
+    let Some(name) = crate::commands::common::take_over::serving_member(old, ANSWER_TIMEOUT).await else {
+        return Ok(false);
+    };
     let found = format!("the old cluster still has a quorum: {name} serves its clients");
     ensure!(
         !fence || force,

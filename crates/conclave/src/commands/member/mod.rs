@@ -2,25 +2,19 @@
 //!
 //! | module | what it does |
 //! |---|---|
-//! | [`console`] | the same checks and the same file for a member that the console adds |
 //! | [`recover`] | a new ensemble from what is left when most members are lost |
 //! | [`fence`] | the choice whether that recovery stops the lost members |
-//! | [`join`] | an empty member's own request to be added |
 //! | [`replace`] | the removal of a lost member whose place a new one takes |
 //! | [`resize`] | the removal of all members above an ID |
 //! | [`show`] | the members as text, and the configuration of one that is new |
-//! | [`template`] | what a new member takes over from the file of another one |
 //!
 //! What may be changed, the leader decides; this only asks.
 
-mod console;
 mod fence;
-pub(crate) mod join;
 mod recover;
 mod replace;
 mod resize;
 mod show;
-mod template;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -32,7 +26,8 @@ use admin::{MembersReport, Order, Report};
 use anyhow::{Context as _, bail};
 use settings::translation::{Address, host_of};
 
-use crate::cluster::Cluster;
+use crate::commands::common::cluster::Cluster;
+use crate::config::template::{self, Addition};
 use crate::config::{self, ADMIN, Configuration, PEER, ports};
 use crate::protocols::FRONT_ENDS;
 use crate::terminal::{self, Style};
@@ -252,11 +247,6 @@ impl Task {
         Ok(())
     }
 
-    /// Whether the member that is added is set up like that of `--config`.
-    fn is_twin(&self) -> bool {
-        matches!(self, Task::Add { host: Some(_), .. })
-    }
-
     /// The protocols whose addresses an update sets.
     fn updated_protocols(&self) -> Vec<String> {
         let Task::Update { settings, .. } = self else { return Vec::new() };
@@ -264,10 +254,11 @@ impl Task {
         ports.into_keys().filter(|port| port != ADMIN).collect()
     }
 
-    /// The zone of the member that is added.
-    fn zone(&self) -> Option<String> {
-        let Task::Add { settings, .. } = self else { return None };
-        Settings::read(settings).ok()?.take(ZONE)
+    /// The options that change the file of the member that is added.
+    fn addition(&self) -> Addition {
+        let Task::Add { settings, host, replace, .. } = self else { return Addition::default() };
+        let zone = Settings::read(settings).ok().and_then(|mut settings| settings.take(ZONE));
+        Addition { zone, is_twin: host.is_some(), replaces: *replace }
     }
 }
 

@@ -12,7 +12,9 @@ use anyhow::{Context as _, bail, ensure};
 use backup::{History, LostEntries, Survivor};
 
 use super::fence;
-use crate::{config, file_owner, protocols, restore, terminal};
+use crate::commands::restore;
+use crate::server::file_owner;
+use crate::{config, protocols, terminal};
 
 /// The flags of the command.
 #[derive(Clone, Copy)]
@@ -130,7 +132,7 @@ fn read_folders(options: &node::Options, config: &Path, others: &[PathBuf]) -> a
 /// Two successors of one cluster would both take writes.
 async fn check_first_successor(data: &Path, old: Option<&Cluster>, choices: Choices) -> anyhow::Result<()> {
     let running = match old {
-        Some(old) => crate::take_over::successor(old).await,
+        Some(old) => crate::commands::common::take_over::successor(old).await,
         None => None,
     };
     let found = match running {

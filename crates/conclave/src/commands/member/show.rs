@@ -4,8 +4,8 @@ use std::fmt::Write as _;
 
 use admin::{MemberLine, MembersReport};
 
-use super::{Task, template};
-use crate::config::{Configuration, PEER};
+use super::Task;
+use crate::config::{Configuration, template};
 use crate::terminal::{Paint, Style};
 
 /// What the ensemble answered, for people. A new member gets the keys of `like`, another member, that are not its own.
@@ -29,7 +29,7 @@ pub(super) fn json(task: &Task, report: &MembersReport, like: Option<&Configurat
     let mut value = serde_json::to_value(report).expect("a report has only texts and numbers");
     let about = report.members.iter().find(|member| Some(member.id) == report.about);
     if let (Some(member), Task::Add { .. }) = (about, task) {
-        value["configuration"] = configuration(report, member, like, Some(task)).into();
+        value["configuration"] = template::file(report, member, like, &task.addition()).into();
     }
     value.to_string()
 }
@@ -70,15 +70,9 @@ fn new_member(report: &MembersReport, member: &MemberLine, like: Option<&Configu
          `conclave serve --config FILE`.\n{}",
         member.name,
         member.id,
-        configuration(report, member, like, Some(task))
+        template::file(report, member, like, &task.addition())
     )
 }
-
-/// What stands where nobody knows how the others are configured.
-const ALONE: &str = "
-# This file lists the members only. Copy the other sections from another member's file: without the keys tls_*, this member
-# does not use TLS. `conclave member add --config FILE` copies them.
-";
 
 /// A warning for standard error, because standard output usually goes into a file.
 pub(super) fn warning(task: &Task, like: Option<&Configuration>) -> Option<String> {
@@ -98,55 +92,12 @@ pub(super) fn warning(task: &Task, like: Option<&Configuration>) -> Option<Strin
     }
 }
 
-/// The configuration file that a new member starts with.
-pub(super) fn configuration(
-    report: &MembersReport,
-    member: &MemberLine,
-    like: Option<&Configuration>,
-    task: Option<&Task>,
-) -> String {
-    let new = &member.name;
-    let mut zones = like.map(Configuration::zones).unwrap_or_default();
-    if !matches!(task, Some(Task::Add { replace: true, .. })) {
-        // A removed member of this name may have been elsewhere.
-        zones.remove(new);
-    }
-    zones.extend(task.and_then(Task::zone).map(|zone| (new.clone(), zone)));
-
-    let quoted = |text: &str| toml::Value::String(text.to_owned()).to_string();
-    let mut text = format!(
-        "ensemble = {}\nmember = {}\n{}join = true\n",
-        quoted(&report.ensemble),
-        quoted(&member.name),
-        template::data(member, like)
-    );
-
-    for member in &report.members {
-        let _ = write!(text, "\n[[members]]\nid = {}\nname = {}\n", member.id, quoted(&member.name));
-        let _ = writeln!(text, "{PEER} = {}", quoted(&member.peer));
-        for (protocol, address) in &member.client {
-            let _ = writeln!(text, "{protocol} = {}", quoted(address));
-        }
-        if member.priority > 0 {
-            let _ = writeln!(text, "priority = {}", member.priority);
-        }
-        if let Some(zone) = zones.get(&member.name) {
-            let _ = writeln!(text, "zone = {}", quoted(zone));
-        } else if member.name == *new && !zones.is_empty() {
-            text += "# FILL IN: zone = \"NAME\"\n";
-        }
-    }
-
-    let Some(like) = like else { return text + ALONE };
-    text + &template::sections(member, like, task.is_some_and(Task::is_twin))
-}
-
 #[cfg(test)]
 mod tests {
     use std::path::Path;
 
     use super::*;
-    use crate::config::common;
+    use crate::config::{PEER, common};
 
     fn report() -> MembersReport {
         let line = |id: u64, standing: &str| MemberLine {
@@ -218,9 +169,10 @@ mod tests {
             member.client = ports.map(|(name, port)| (name.to_owned(), format!("{host}:{}", port + shift))).into();
         }
         let parse = |text: &str| crate::config::parse(Path::new("m.toml"), text).unwrap().configuration;
+        let addition = template::Addition::default();
         let like =
-            configuration(&report, &report.members[0], None, None).replace("data = \"m1\"", "data = \"/srv/m1\"");
-        let text = configuration(&report, &report.members[1], Some(&parse(&(like + sections))), None);
+            template::file(&report, &report.members[0], None, &addition).replace("data = \"m1\"", "data = \"/srv/m1\"");
+        let text = template::file(&report, &report.members[1], Some(&parse(&(like + sections))), &addition);
         let new = parse(&text);
         (text, new)
     }

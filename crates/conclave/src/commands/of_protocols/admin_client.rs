@@ -8,9 +8,9 @@ use frontend::migration::live::load;
 use frontend::{AdminClient, AdminError, BoxFuture, CommandError, RunAdminCommand};
 use serde_json::Value;
 
-use crate::cluster::Cluster;
-use crate::live_import::ClusterClient;
-use crate::snapshot::load::look;
+use crate::commands::common::cluster::Cluster;
+use crate::commands::common::cluster_client::ClusterClient;
+use crate::commands::common::cluster_client::look;
 use crate::{protocols, terminal};
 
 /// Finds the members, and runs the command.

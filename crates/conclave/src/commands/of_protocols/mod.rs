@@ -1,6 +1,8 @@
 //! The commands of protocols on the program's command line: `conclave NAME`, and behind `config`, `import`, `import follow` and `export`. What they
 //! may ask of the whole configuration is answered here. Knows no command by name.
 
+mod admin_client;
+
 use std::collections::BTreeMap;
 use std::marker::PhantomData;
 use std::path::Path;
@@ -9,10 +11,12 @@ use clap::{ArgMatches, Args as _, Command, FromArgMatches, Subcommand};
 use frontend::{CommandAction, FrontEnd, ProtocolCommand};
 use settings::translation::{ClientPort, Schema};
 
-use crate::cluster::Cluster;
+use crate::commands::common::cluster::Cluster;
+use crate::commands::common::runtime;
+use crate::commands::{export, import};
 use crate::config::{self, Configuration, Keyed as _, Port};
 use crate::protocols::{FRONT_ENDS, components};
-use crate::{admin_command, import_check, live_import, migration, terminal};
+use crate::terminal;
 
 /// Where commands of protocols stand on the command line.
 pub(crate) trait CommandGroup {
@@ -108,8 +112,8 @@ impl<P: CommandGroup> OfProtocol<P> {
     /// Does what was asked for, and prints the answer.
     pub(crate) fn run(self) -> anyhow::Result<()> {
         let answer = match self.action {
-            CommandAction::Run(run) => crate::runtime()?.block_on(run(&self.arguments))?,
-            CommandAction::Admin(run) => crate::runtime()?.block_on(admin_command::run(&run, &self.arguments))?,
+            CommandAction::Run(run) => runtime()?.block_on(run(&self.arguments))?,
+            CommandAction::Admin(run) => runtime()?.block_on(admin_client::run(&run, &self.arguments))?,
             CommandAction::Translate(translate) => {
                 let text = translate(&self.arguments, &WholeConfiguration)?;
                 // The output usually goes into a file, where nobody sees a warning.
@@ -117,10 +121,10 @@ impl<P: CommandGroup> OfProtocol<P> {
                 remarks.filter(|remark| remark.starts_with("warning: ")).for_each(terminal::print_note);
                 text
             }
-            CommandAction::Check(ask) => import_check::run(&self.name, &ask, &self.arguments)?,
-            CommandAction::ImportRows(import) => migration::import(&import, &self.arguments)?,
-            CommandAction::Follow(follow) => live_import::follow(&self.name, &follow, &self.arguments)?,
-            CommandAction::Export(export) => migration::export(&self.name, &export, &self.arguments)?,
+            CommandAction::Check(ask) => import::check::run(&self.name, &ask, &self.arguments)?,
+            CommandAction::ImportRows(read) => import::convert::run(&read, &self.arguments)?,
+            CommandAction::Follow(follow) => import::follow::run(&self.name, &follow, &self.arguments)?,
+            CommandAction::Export(write) => export::run(&self.name, &write, &self.arguments)?,
         };
         terminal::print(&answer);
         Ok(())
@@ -162,10 +166,10 @@ fn described(command: ProtocolCommand) -> Command {
     match command.action {
         CommandAction::Run(_) | CommandAction::Translate(_) => command.description,
         CommandAction::Admin(_) => Cluster::augment_args(command.description),
-        CommandAction::ImportRows(_) => migration::with_output(command.description),
-        CommandAction::Check(_) => import_check::NewFile::augment_args(command.description),
-        CommandAction::Follow(_) => live_import::Members::augment_args(command.description),
-        CommandAction::Export(_) => migration::ExportFiles::augment_args(command.description),
+        CommandAction::ImportRows(_) => import::convert::with_output(command.description),
+        CommandAction::Check(_) => import::check::NewFile::augment_args(command.description),
+        CommandAction::Follow(_) => import::follow::Members::augment_args(command.description),
+        CommandAction::Export(_) => export::ExportFiles::augment_args(command.description),
     }
 }
 
@@ -203,34 +207,5 @@ impl Schema for WholeConfiguration {
     fn has_peer_bypass(&self, text: &str) -> bool {
         config::parse(Path::new("translation"), text)
             .is_ok_and(|loaded| loaded.configuration.peer_bypass(None).is_some())
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use clap::Parser as _;
-    use clap::error::ErrorKind;
-
-    fn help(words: &[&str]) -> String {
-        let shown =
-            crate::Arguments::try_parse_from(["conclave"].iter().chain(words)).err().expect("help ends the command");
-        assert_eq!(shown.kind(), ErrorKind::DisplayHelp, "{shown}");
-        shown.to_string()
-    }
-
-    #[test]
-    fn the_command_help_shows_what_the_flag_shows() {
-        assert_eq!(help(&["help"]), help(&["--help"]));
-        assert_eq!(help(&["help", "import", "follow"]), help(&["import", "follow", "--help"]));
-    }
-
-    #[test]
-    fn imports_and_exports_are_listed_in_the_order_of_the_protocols() {
-        for command in ["import", "export"] {
-            let text = help(&["help", command]);
-            let lines = super::FRONT_ENDS.iter().filter_map(|front_end| text.find(&format!("\n  {} ", front_end.name)));
-            let lines: Vec<usize> = lines.collect();
-            assert!(lines.len() > 1 && lines.is_sorted(), "{text}");
-        }
     }
 }

@@ -13,8 +13,8 @@ use rustix::process::geteuid;
 
 use super::finding::{Check, Finding, Severity};
 use crate::config::{Configuration, unreadable_files};
-use crate::file_owner::MEMBER_FOLDERS;
-pub(super) use crate::file_owner::existing;
+use crate::server::file_owner::MEMBER_FOLDERS;
+pub(super) use crate::server::file_owner::existing;
 
 pub(super) fn check(configuration: &Configuration) -> Vec<Finding> {
     let backup = configuration.backup_options().and_then(|backup| unwritable(backup.place.path()?, "backup.folder"));
@@ -90,11 +90,6 @@ fn foreign(data: &Path, folder: &Path) -> Option<Finding> {
             Ok(()) => None,
         }
     })
-}
-
-/// Whether a member has used the data folder.
-pub(super) fn has_data(data: &Path) -> bool {
-    data.join(LOG_FOLDER).join("identity").exists()
 }
 
 /// The process that holds the lock, by the number in the file.

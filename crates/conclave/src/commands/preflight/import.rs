@@ -11,7 +11,7 @@ use crate::config::Configuration;
 use crate::protocols::FRONT_ENDS;
 
 pub(super) fn check(backup: &Path, configuration: &Configuration) -> Vec<Finding> {
-    if let Err(problem) = crate::snapshot::check_format(backup) {
+    if let Err(problem) = crate::commands::common::backup_file::check_format(backup) {
         return vec![Finding::error(Check::Import, format!("invalid backup {}: {problem}", backup.display()))];
     }
     let tables = match check_backup(backup) {

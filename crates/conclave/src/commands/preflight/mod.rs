@@ -3,7 +3,6 @@
 //! | module | checks |
 //! |---|---|
 //! | [`ports`] | `ports`, `address`, `port-range` |
-//! | [`loopback`] | `address` |
 //! | [`names`] | `names` |
 //! | [`folder`] | `folder` |
 //! | [`disk`] | `filesystem`, `room`, `sync` |
@@ -20,7 +19,6 @@ mod disk;
 mod finding;
 mod folder;
 mod import;
-mod loopback;
 mod names;
 mod peers;
 mod ports;
@@ -37,7 +35,6 @@ use anyhow::bail;
 use tokio::time::timeout;
 
 use self::finding::{Check, Finding, Severity};
-pub(crate) use self::loopback::refuse_loopback_name;
 use crate::config::{self, Configuration};
 use crate::terminal::{self, Style};
 

@@ -16,8 +16,8 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use super::finding::{Check, Finding};
-use super::folder::has_data;
 use crate::config::{ADMIN, Configuration, Member, PEER};
+use crate::server::loopback::has_data;
 
 /// The longest wait for one answer.
 const TIMEOUT: Duration = Duration::from_secs(2);

@@ -11,11 +11,11 @@ use node::{BoundPort, LOOKUP_TIMEOUT, Resolver};
 use plumbing::address::port_part;
 
 use super::finding::{Check, Finding};
-use super::loopback;
 use super::sockets::{self, Process};
 use crate::config::{Binding, Configuration, Port, common, ports};
-use crate::deferred_start;
 use crate::protocols::FRONT_ENDS;
+use crate::server::deferred_start;
+use crate::server::loopback::{self, Unreachable};
 
 /// An address of this member, and its key.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -44,7 +44,11 @@ pub(super) fn listens(configuration: &Configuration) -> Vec<ListenAddress> {
 }
 
 pub(super) async fn check(configuration: Arc<Configuration>) -> Vec<Finding> {
-    let mut findings = Vec::from_iter(loopback::check(&configuration, &Resolver::default()).await);
+    let mut findings = match loopback::check(&configuration, &Resolver::default()).await {
+        Some(Unreachable::Error(message)) => vec![Finding::error(Check::Address, message)],
+        Some(Unreachable::Warning(message)) => vec![Finding::warning(Check::Address, message)],
+        None => Vec::new(),
+    };
     for place in listens(&configuration) {
         if let Some((address, problem)) = try_to_bind(&place.address).await {
             let used = problem.kind() == ErrorKind::AddrInUse;

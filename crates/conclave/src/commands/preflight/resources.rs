@@ -9,7 +9,7 @@ use rustix::process::{Resource, getrlimit};
 
 use super::finding::{Check, Finding};
 use crate::config::Configuration;
-use crate::open_files::{self, OpenFiles};
+use crate::server::open_files::{self, OpenFiles};
 
 pub(super) fn check(configuration: &Configuration) -> Vec<Finding> {
     let limits = &configuration.limits;

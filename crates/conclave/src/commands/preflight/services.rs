@@ -5,8 +5,8 @@ use std::path::Path;
 
 use super::finding::{Check, Finding};
 use crate::config::{Configuration, Port};
-use crate::deferred_start;
 use crate::protocols::FRONT_ENDS;
+use crate::server::deferred_start;
 
 /// The folder in which systemd keeps a link for each enabled service.
 const ENABLED: &str = "/etc/systemd/system";

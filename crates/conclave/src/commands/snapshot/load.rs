@@ -6,16 +6,16 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use admin::LoadReport;
-use admin::client::get_json_slow;
-use anyhow::{Context as _, Error, bail, ensure};
+use anyhow::{Context as _, Error, ensure};
 use frontend::Dataset;
 use frontend::migration::live::load::{self, DataUsage, Loaded, Mode, Source};
 
 use super::progress::ProgressBar;
 use super::room::{Room, find_room};
 use super::save;
-use crate::cluster::Cluster;
-use crate::live_import::{ClusterClient, connect_cluster};
+use crate::commands::common::backup_file::{self, SecretKey, pipe};
+use crate::commands::common::cluster::Cluster;
+use crate::commands::common::cluster_client::{ClusterClient, amount, connect_cluster, look};
 use crate::{protocols, terminal};
 
 /// The pause between two questions whether the members have ended the steps of an earlier load.
@@ -47,7 +47,7 @@ pub(super) struct Arguments {
     #[arg(long)]
     yes: bool,
     #[command(flatten)]
-    key: super::SecretKey,
+    key: SecretKey,
     #[command(flatten)]
     cluster: Cluster,
 }
@@ -64,10 +64,10 @@ struct Part<'a> {
 }
 
 pub(super) async fn run(arguments: &Arguments) -> anyhow::Result<()> {
-    let file = super::pipe::shown(&arguments.file);
+    let file = pipe::shown(&arguments.file);
     let protocol = &arguments.protocol;
     ensure!(
-        arguments.yes || !super::pipe::is_named(&arguments.file),
+        arguments.yes || !pipe::is_named(&arguments.file),
         "cannot ask for confirmation, because standard input has the backup: add --yes. Nothing was changed"
     );
     ensure!(
@@ -79,8 +79,8 @@ pub(super) async fn run(arguments: &Arguments) -> anyhow::Result<()> {
         _ => vec![protocols::dataset(protocol)?],
     };
     let mut backup = arguments.key.read_beside_member(&arguments.file)?;
-    datasets.iter().try_for_each(|data| super::complete(&arguments.file, &mut backup, data.name))?;
-    let warnings = super::warnings(&arguments.file, &backup.state);
+    datasets.iter().try_for_each(|data| backup_file::complete(&arguments.file, &mut backup, data.name))?;
+    let warnings = backup_file::warnings(&arguments.file, &backup.state);
     let revision = backup.state.revision();
     let has_data = datasets.iter().any(|data| usage(&backup, data).rows > 0);
     ensure!(has_data || arguments.allow_empty, "{file} has no data of {protocol}: check the file and --protocol");
@@ -226,27 +226,6 @@ async fn send(reached: &ClusterClient, part: &Part<'_>, mode: Mode, request_byte
         ));
     }
     Ok(())
-}
-
-pub(crate) fn amount(holdings: &DataUsage) -> String {
-    format!("{} rows ({} bytes)", holdings.rows, holdings.bytes)
-}
-
-/// The name of the cluster and what it holds, from the first member that has a quorum.
-pub(crate) async fn look(reached: &ClusterClient) -> anyhow::Result<(String, LoadReport)> {
-    let mut failures = Vec::new();
-    for member in &reached.members {
-        let asked = async {
-            let status = member.status().await?;
-            ensure!(status.can_read, "{} has no quorum", member.name);
-            Ok((status.ensemble, get_json_slow(&member.admin, None, "/load").await?))
-        };
-        match asked.await {
-            Ok(found) => return Ok(found),
-            Err(error) => failures.push(format!("{error:#}")),
-        }
-    }
-    bail!("no member can take the load:\n{}", failures.join("\n"))
 }
 
 /// [`look`], once the members have ended the steps of an earlier load of these datasets.

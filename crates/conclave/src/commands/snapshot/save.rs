@@ -17,8 +17,9 @@ use hyper::body::Incoming;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::timeout;
 
-use super::{check_stream, create, finish, pipe, unfinished, warnings};
-use crate::cluster::Cluster;
+use crate::commands::common::backup_file::{check_stream, pipe, warnings};
+use crate::commands::common::cluster::Cluster;
+use crate::commands::common::output_file::{create, finish, unfinished};
 use crate::terminal;
 
 /// A member that sends nothing for this long is taken for gone.

@@ -17,7 +17,7 @@ use frontend::view::browser::Size;
 use plumbing::human::size;
 use tokio::time::error::Elapsed;
 
-use crate::cluster::Cluster;
+use crate::commands::common::cluster::Cluster;
 use crate::protocols::FRONT_ENDS;
 use crate::terminal::{self, Style};
 

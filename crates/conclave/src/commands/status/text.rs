@@ -22,7 +22,7 @@ pub(super) fn screen(overview: &Overview, is_verbose: bool, style: Style) -> Str
         }
     }
     if let Some(time) = overview.upgrade_finishes_unix_milliseconds {
-        let _ = writeln!(text, "{}", crate::upgrade::deadline(time));
+        let _ = writeln!(text, "{}", crate::commands::upgrade::deadline(time));
     }
     text += "\n";
     let head = ["PROTOCOL", "CONNECTIONS", "DATA", "HISTORY", "SUMMARY"];

@@ -14,7 +14,7 @@ mod tests;
 
 use admin::{time_format, why};
 
-use crate::cluster::Cluster;
+use crate::commands::common::cluster::Cluster;
 use crate::terminal::{self, Style};
 
 /// Shows why the leader changed, or the causes of a protocol's decisions.

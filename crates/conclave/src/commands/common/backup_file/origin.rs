@@ -12,8 +12,7 @@ use frontend::migration::live::{Stage, import_status};
 use node::{LOG_FOLDER, SNAPSHOT_FOLDER};
 use settings::archive;
 
-use crate::deferred_start;
-use crate::protocols::FRONT_ENDS;
+use crate::protocols::{FRONT_ENDS, protocol_id};
 
 /// Refuses a file that is evidently something else, with the next step. The error does not name the file.
 pub(crate) fn check_format(file: &Path) -> anyhow::Result<()> {
@@ -54,7 +53,7 @@ pub(super) fn check_head(head: &[u8]) -> anyhow::Result<()> {
 /// The protocols of which the backup holds only what a live import had copied so far.
 pub(crate) fn unfinished_imports(backup: &State) -> Vec<&'static str> {
     let unfinished = FRONT_ENDS.iter().filter(|front_end| {
-        import_status(backup, deferred_start::protocol_id(front_end)).is_some_and(|import| import.stage != Stage::Open)
+        import_status(backup, protocol_id(front_end)).is_some_and(|import| import.stage != Stage::Open)
     });
     unfinished.map(|front_end| front_end.name).collect()
 }

@@ -10,17 +10,17 @@ use std::path::Path;
 use anyhow::{Context as _, ensure};
 
 /// Whether the name stands for standard input or output.
-pub(super) fn is_named(file: &Path) -> bool {
+pub(crate) fn is_named(file: &Path) -> bool {
     file.as_os_str() == "-"
 }
 
 /// The name of an input in messages.
-pub(super) fn shown(file: &Path) -> String {
+pub(crate) fn shown(file: &Path) -> String {
     if is_named(file) { "(standard input)".to_owned() } else { file.display().to_string() }
 }
 
 /// Opens the file, or standard input.
-pub(super) fn input(file: &Path) -> anyhow::Result<Box<dyn Read>> {
+pub(crate) fn input(file: &Path) -> anyhow::Result<Box<dyn Read>> {
     if !is_named(file) {
         return Ok(Box::new(File::open(file)?));
     }
@@ -32,7 +32,7 @@ pub(super) fn input(file: &Path) -> anyhow::Result<Box<dyn Read>> {
 }
 
 /// Standard output, without its buffer for lines.
-pub(super) fn output() -> anyhow::Result<File> {
+pub(crate) fn output() -> anyhow::Result<File> {
     let output = io::stdout();
     ensure!(
         !output.is_terminal(),
@@ -42,7 +42,7 @@ pub(super) fn output() -> anyhow::Result<File> {
 }
 
 /// A private file without a name, so that even a killed command leaves no data.
-pub(super) fn temporary_file(folder: &Path) -> io::Result<File> {
+pub(crate) fn temporary_file(folder: &Path) -> io::Result<File> {
     let path = folder.join(format!(".conclave-{:016x}.unfinished", RandomState::new().hash_one(std::process::id())));
     let file = File::options().read(true).write(true).create_new(true).mode(0o600).open(&path)?;
     std::fs::remove_file(&path)?;
@@ -50,7 +50,7 @@ pub(super) fn temporary_file(folder: &Path) -> io::Result<File> {
 }
 
 /// Copies the whole file. An output that is a file is synced.
-pub(super) fn send(mut file: &File, mut output: &File) -> io::Result<()> {
+pub(crate) fn send(mut file: &File, mut output: &File) -> io::Result<()> {
     file.rewind()?;
     io::copy(&mut file, &mut output)?;
     if output.metadata()?.is_file() { output.sync_all() } else { Ok(()) }

@@ -9,7 +9,8 @@ use frontend::security::access::Setup;
 
 use super::certificates::{Authority, Holder, Pair, is_from};
 use super::folder::{AUTHORITIES, CLIENTS, Folder, REPLACED};
-use crate::config::{Member, edit};
+use crate::commands::config::edit;
+use crate::config::Member;
 use crate::protocols::FRONT_ENDS;
 
 /// The name of the members' CA.

@@ -6,7 +6,7 @@ use anyhow::{Context as _, bail, ensure};
 use settings::translation::Address;
 
 use super::CONSOLE_PORT;
-use crate::config::edit::PORT_OFFSET_MOST;
+use crate::commands::config::edit::PORT_OFFSET_MOST;
 use crate::config::{Port, ports};
 
 // A description here would replace that of the command.

@@ -10,7 +10,8 @@ use settings::translation::{Address, EVERY_INTERFACE, is_loopback};
 use super::CONSOLE_PORT;
 use super::folder::Folder;
 use super::instance::Instance;
-use crate::config::{self, ADMIN, Configuration, Loaded, Member, PEER, edit, ports, written};
+use crate::commands::config::edit;
+use crate::config::{self, ADMIN, Configuration, Loaded, Member, PEER, ports, written};
 
 /// The files that differ between members, beside the configuration.
 pub(super) const OWN_FILES: [&str; 2] = ["member.key", "member.pem"];

@@ -32,7 +32,7 @@ use self::credentials::Credentials;
 pub(crate) use self::credentials::password;
 use self::folder::Folder;
 use self::instance::Instance;
-use super::{ADMIN, Member, PEER, Port, ports};
+use crate::config::{ADMIN, Member, PEER, Port, ports};
 use crate::protocols::{FRONT_ENDS, named};
 use crate::terminal;
 

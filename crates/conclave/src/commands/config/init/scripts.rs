@@ -1,7 +1,7 @@
 //! The shell scripts that take the folder's files to the machines, beside the Debian package.
 //!
 //! Operators change settings and accounts on the machines, so the folder's copies are right only for a new cluster. Later, a script
-//! only adds files, or replaces certificates by [`crate::config::install`]. A new machine gets all else from a running member.
+//! only adds files, or replaces certificates by [`crate::commands::config::install`]. A new machine gets all else from a running member.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +12,8 @@ use frontend::security::access::Setup;
 use super::folder::{CLIENTS, Folder};
 use super::instance::Instance;
 use super::members::{self, OWN_FILES};
-use crate::config::{Member, edit};
+use crate::commands::config::edit;
+use crate::config::Member;
 
 /// `put` writes to a temporary folder, so a script that is cut off changes nothing.
 const PREPARE: &str = r#"set -eu
