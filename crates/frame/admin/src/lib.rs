@@ -2,86 +2,29 @@
 //!
 //! | module | job |
 //! |---|---|
-//! | `connections` | accepts connections, with limits on their number, time and memory |
-//! | `access`, `host_check` | the role of a client; the refusal of other sites' web pages |
-//! | `accounts`, `caller` | named operators and readers; the caller of a request |
-//! | `certificates`, `settings` | the certificates and the settings in use |
-//! | `comparison` | the problems that show only in the reports of several members |
-//! | `ports` | the rights of a stranger on each port of the member |
-//! | `routes` | the table of all routes, by role, and the index |
-//! | `status`, `report`, `host`, `clients`, `probe`, `stop` | `/status` and `/health` |
-//! | `container` | the limits of the process's cgroup |
-//! | `metrics` | `/metrics` |
-//! | `activity` | `/clients` and `/slow` |
-//! | `view`, `problems` | `/view`: the data of the protocols, and the member's own problems |
-//! | `refusals` | the limits that have refused clients, as problems |
-//! | `item_clients` | the clients of one item, for the console |
-//! | `protocols`, `summary` | calls into a protocol, on its own threads |
-//! | `mount`, `local` | routes that the program adds, and the calls that they may use |
-//! | `client`, `source` | the client of other members' admin addresses |
-//! | `overview`, `why`, `time_format` | the answers of all members as one state and one timeline, for the commands and the console |
-//! | `preview`, `template` | the dry run of a change of members; the configuration file of a new one |
-//! | `archive` | `/backup` |
-//! | `join` | `/members/join`, and the requests of an empty member to it |
-//! | `zones`, `take_over` | zones that the quorum depends on; fencing of a replaced cluster |
-//! | `shell` | words of commands to paste |
-//! | `members`, `upgrade`, `snapshot`, `audit`, `diary`, `import`, `load` | the routes of these names |
+//! | `server` | the HTTP server, and the table of all routes |
+//! | `security` | roles, accounts and certificates |
+//! | `status` | `/status`, `/health` and `/metrics`: the member's own state |
+//! | `problems` | the open problems of a member and of the cluster |
+//! | `protocols` | `/view`: calls into the protocols |
+//! | `activity` | `/clients` and `/slow`: the load of the clients |
+//! | `membership` | `/members` and `/upgrade`, and the fencing of a replaced cluster |
+//! | `backups` | `/snapshot`, `/backup`, `/load` and `/import` |
+//! | `cluster` | the client that asks all members, and their merged answers |
+//! | `text` | times and shell words for people |
 //!
 //! It knows no protocol and no configuration file.
 
-mod access;
-mod accounts;
 pub mod activity;
-pub mod archive;
-mod audit;
-mod caller;
-mod certificates;
-pub mod client;
-mod clients;
-mod comparison;
-mod connections;
-pub mod container;
-#[cfg(debug_assertions)]
-mod debug;
-mod diary;
-mod findings;
-mod footprint;
-mod host;
-mod host_check;
-mod import;
-mod item_clients;
-mod join;
-mod load;
-mod local;
-mod members;
-mod metrics;
-mod mount;
-pub mod overview;
-mod ports;
-pub mod preview;
-mod probe;
+mod backups;
+mod cluster;
+mod membership;
 mod problems;
 mod protocols;
-mod refusals;
-mod report;
-mod routes;
-mod settings;
-mod shell;
-mod sizes;
-mod snapshot;
-pub mod source;
+mod security;
+mod server;
 mod status;
-mod stop;
-mod summary;
-pub mod take_over;
-mod template;
-#[cfg(test)]
-mod tests;
-pub mod time_format;
-mod upgrade;
-mod view;
-pub mod why;
-mod zones;
+mod text;
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -94,35 +37,46 @@ use node::{Encryption, FileBudget, Handle, Running, Slots, Status};
 use tokio::net::TcpListener;
 use tokio::sync::{Mutex, Semaphore, watch};
 
-pub use access::Role;
-pub use accounts::{Account, AccountFileReport, AccountFiles, Accounts, AccountsReport};
-pub use audit::AuditReport;
-pub use caller::Caller;
-pub use certificates::{CertificateFile, CertificateRow};
-pub use findings::FindingReport;
-pub use footprint::MemoryReport;
-use host::Host;
-pub use host::{HostOptions, HostReport};
-use host_check::Hosts;
-pub use import::ImportLine;
-pub use item_clients::ItemClientsReport;
-pub use join::ask_to_join;
-pub use load::LoadReport;
-pub use members::{Failed, MemberLine, MembersReport, Order};
-pub use mount::{Connection, Mount, OwnAddress, serve_mount};
-pub use ports::{PortAccess, open_beside_guarded};
-use probe::Probe;
+pub use backups::archive;
+pub use backups::import::ImportLine;
+pub use backups::load::LoadReport;
+use backups::snapshot;
+pub use cluster::{client, overview, source, why};
+pub use membership::join::ask_to_join;
+pub use membership::members::{Failed, MemberLine, MembersReport, Order};
+pub use membership::template::Template;
+pub use membership::upgrade::{UpgradeOrder, UpgradeReport, VersionLine};
+pub use membership::{preview, take_over};
+use problems::comparison;
+pub use problems::findings::FindingReport;
 pub use problems::{MIXED_VERSIONS, QUOTA_PROBLEMS, member_problems};
 use protocols::ProtocolSlot;
+pub use protocols::item_clients::ItemClientsReport;
+pub use protocols::sizes::SizesReport;
+pub use protocols::view::{ProtocolReport, ProtocolState, ViewReport};
 pub use protocols::{ProtocolOptions, Registration, ServiceOptions, Unavailable};
-pub use report::{BackupReport, ChangeReport, MemberReport, Report, ScrubReport, ShortageReport, TransferReport};
-pub use settings::Settings;
-pub use shell::shell_word;
-pub use sizes::SizesReport;
-pub use stop::{Stop, StopState};
-pub use template::Template;
-pub use upgrade::{UpgradeOrder, UpgradeReport, VersionLine};
-pub use view::{ProtocolReport, ProtocolState, ViewReport};
+use security::access;
+pub use security::access::Role;
+pub use security::accounts::{Account, AccountFileReport, AccountFiles, Accounts, AccountsReport};
+pub use security::audit::AuditReport;
+pub use security::caller::Caller;
+pub use security::certificates::{CertificateFile, CertificateRow};
+use security::host_check::Hosts;
+pub use security::ports::{PortAccess, open_beside_guarded};
+pub use server::mount::{Connection, Mount, OwnAddress, serve_mount};
+use server::{connections, routes};
+pub use status::container;
+pub use status::footprint::MemoryReport;
+use status::host::{self, Host};
+pub use status::host::{HostOptions, HostReport};
+use status::probe::Probe;
+pub use status::report::{
+    BackupReport, ChangeReport, MemberReport, Report, ScrubReport, ShortageReport, TransferReport,
+};
+pub use status::settings::Settings;
+pub use status::stop::{Stop, StopState};
+pub use text::shell::shell_word;
+pub use text::time_format;
 
 /// The name of the admin address, in configuration keys, the list of members and metrics.
 pub const ADMIN: &str = "admin";

@@ -13,7 +13,8 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-use crate::{Admin, Shared, time_format};
+use crate::text::time_format;
+use crate::{Admin, Shared};
 
 /// An answer waits this long for a listing that is under way.
 const WAIT: Duration = Duration::from_millis(50);

@@ -64,7 +64,7 @@ pub(crate) async fn order(
     };
 
     if let Some(protocol) = live::load::begun_by(&order)
-        && let Err(answer) = crate::load::admit(handle, protocol).await
+        && let Err(answer) = crate::backups::load::admit(handle, protocol).await
     {
         return answer;
     }
@@ -75,7 +75,7 @@ pub(crate) async fn order(
         caller.audit(Kind::Admin).operation(operation).subject(name)
     });
     let decided =
-        handle.submit(live::PROTOCOL, StreamId::NONE, crate::load::exempt(&shared.admin, handle, order)).await;
+        handle.submit(live::PROTOCOL, StreamId::NONE, crate::backups::load::exempt(&shared.admin, handle, order)).await;
     audit.decided(&decided, |reply| !live::is_refusal(&reply.bytes));
 
     match decided {

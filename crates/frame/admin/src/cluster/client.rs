@@ -21,7 +21,7 @@ use tls::MaybeTls;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use crate::caller::is_local;
+use crate::security::caller::is_local;
 
 /// A member that does not answer in this time is taken for silent.
 pub(crate) const GET_TIMEOUT: Duration = Duration::from_secs(2);

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use anyhow::bail;
 
-use crate::client::{Authentication, Credentials, get_json};
+use super::client::{Authentication, Credentials, get_json};
 use crate::{ADMIN, MemberReport, Report};
 
 /// A member, as far as it is known before the first request.

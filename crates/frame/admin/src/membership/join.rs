@@ -15,8 +15,9 @@ use serde::{Deserialize, Serialize};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-use crate::client::{Authentication, Credentials, HttpError, get_json, order};
-use crate::{ADMIN, Caller, Failed, Report, Shared, starting, take_over};
+use super::take_over;
+use crate::cluster::client::{Authentication, Credentials, HttpError, get_json, order};
+use crate::{ADMIN, Caller, Failed, Report, Shared, starting};
 
 /// The pause between two rounds of requests.
 const PAUSE: Duration = Duration::from_millis(500);

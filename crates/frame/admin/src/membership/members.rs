@@ -12,7 +12,7 @@ use frontend::security::audit::Kind;
 use node::{Handle, MemberAddress, Members, MembershipChange, NodeId};
 use serde::{Deserialize, Serialize};
 
-use crate::access::outcome_of;
+use crate::security::access::outcome_of;
 use crate::{Admin, Caller, Shared, starting};
 
 /// The answer of `/members`.

@@ -7,7 +7,7 @@ use axum::response::{IntoResponse, Json, Response};
 use node::{Handle, Status, UpgradeStage};
 use serde::{Deserialize, Serialize};
 
-use crate::members::Failed;
+use super::members::Failed;
 use crate::{Shared, starting};
 
 /// The answer of `/upgrade`.

@@ -13,8 +13,8 @@ use frontend::view::Problem;
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
 
-use crate::source::{Source, check_identity, of_report};
-use crate::zones::{quorum_in_one_zone, zone_of};
+use super::zones::{quorum_in_one_zone, zone_of};
+use crate::cluster::source::{Source, check_identity, of_report};
 use crate::{Admin, Report};
 
 /// The shortest time between two comparisons.

@@ -1,4 +1,15 @@
 //! Open problems that belong to no protocol: quorum, peers, disks, backups, quotas and versions. Knows no HTTP.
+//!
+//! | module | job |
+//! |---|---|
+//! | `findings` | stalled links, disks, clocks and the history |
+//! | `refusals` | the limits that have refused clients |
+//! | `comparison`, `zones` | the problems that show only in the reports of several members |
+
+pub(crate) mod comparison;
+pub(crate) mod findings;
+pub(crate) mod refusals;
+pub(crate) mod zones;
 
 use std::collections::BTreeSet;
 
@@ -7,7 +18,7 @@ use node::Status;
 use plumbing::human::size;
 
 use crate::Report;
-use crate::footprint::{disk_advice, is_nearly_full};
+use crate::status::footprint::{disk_advice, is_nearly_full};
 
 /// A quota is full with less than this part of it left: it refuses a write that does not fit, so the data stay below it.
 const QUOTA_LEFT: u64 = 32;
@@ -77,12 +88,12 @@ pub fn member_problems(report: &Report) -> Vec<Problem> {
     problems.push(own(replaced_state(), report.disk.is_some_and(|disk| disk.has_diverged_state)));
     problems.extend(backup_failing(report));
     problems.extend(cannot_join(report));
-    problems.extend(crate::stop::problem(report));
-    problems.extend(crate::findings::problems(&report.findings));
+    problems.extend(crate::status::stop::problem(report));
+    problems.extend(crate::problems::findings::problems(&report.findings));
     problems.extend(quotas(report));
     problems.push(split_brain(report));
-    problems.extend(crate::certificates::expiry(report));
-    problems.extend(crate::certificates::refused(report));
+    problems.extend(crate::security::certificates::expiry(report));
+    problems.extend(crate::security::certificates::refused(report));
 
     problems.retain(|problem| problem.count > 0);
     problems

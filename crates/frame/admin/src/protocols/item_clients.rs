@@ -9,8 +9,8 @@ use frontend::ProtocolView;
 use frontend::view::browser::ItemClients;
 use serde::{Deserialize, Serialize};
 
+use super::view::Refusal;
 use crate::protocols::Unavailable;
-use crate::view::Refusal;
 use crate::{Admin, Shared};
 
 /// The answer of `/view/NAME/item-clients`.

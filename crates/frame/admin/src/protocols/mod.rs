@@ -1,4 +1,15 @@
 //! Calls into protocols. Each runs on its protocol's threads, so one that blocks or panics hurts no other route. Knows no protocol.
+//!
+//! | module | job |
+//! |---|---|
+//! | `view` | `/view` and `/metrics/NAME` |
+//! | `summary` | one call for concurrent requests of a summary |
+//! | `item_clients`, `sizes` | the clients of one item; the sizes of a protocol's folders |
+
+pub(crate) mod item_clients;
+pub(crate) mod sizes;
+pub(crate) mod summary;
+pub(crate) mod view;
 
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -20,7 +31,7 @@ use tokio::task::{JoinError, JoinSet};
 use tokio::time::timeout;
 use tower_service::Service as _;
 
-use crate::summary::{PendingSummary, Summaries};
+use self::summary::{PendingSummary, Summaries};
 
 /// The lists and metrics of one protocol that are made at a time.
 const CALLS_MAX: usize = 4;

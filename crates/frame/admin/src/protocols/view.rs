@@ -16,10 +16,10 @@ use node::Handle;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
-use crate::access::Role;
-use crate::ports::{OPEN_PORTS, PortAccess, WIDE_ACCESS, open_beside_guarded, wide_access};
 use crate::problems::{MIXED_VERSIONS, member_problems, mixed_versions};
 use crate::protocols::{ProtocolSlot, Server, Unavailable};
+use crate::security::access::Role;
+use crate::security::ports::{OPEN_PORTS, PortAccess, WIDE_ACCESS, open_beside_guarded, wide_access};
 use crate::{Admin, Report, Shared, starting};
 
 /// `/view` waits this long for the summaries.
@@ -109,7 +109,7 @@ impl ViewReport {
 
             if let Some(protocol) = &slot.protocol {
                 summary = summary.problem(leader_cannot_reach(member, protocol.id)).problem(slot.scope.paths.problem());
-                summary.problems.extend(crate::refusals::problems(member, protocol));
+                summary.problems.extend(crate::problems::refusals::problems(member, protocol));
             }
 
             let name = slot.name().to_owned();

@@ -9,8 +9,8 @@ use axum::{Extension, Router};
 use frontend::Pages;
 use frontend::security::audit::{Audit, Kind, Outcome};
 
+use super::host_check::{self, Hosts};
 use crate::Caller;
-use crate::host_check::{self, Hosts};
 
 /// The rights of a client. Each role includes the ones before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -26,8 +26,8 @@ use tokio::time::{sleep, timeout};
 use tower_service::Service as _;
 use tracing::debug;
 
-use crate::access::Role;
-use crate::caller::{Origin, is_local};
+use crate::security::access::Role;
+use crate::security::caller::{Origin, is_local};
 use crate::{Admin, Caller, Connection, Mount, OwnAddress, starting};
 
 /// The pause after the system refuses to hand over a connection.

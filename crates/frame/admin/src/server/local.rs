@@ -9,9 +9,9 @@ use hyper::Request;
 use node::Handle;
 use serde::de::DeserializeOwned;
 
-use crate::client::{self, Authentication, Credentials, GET_TIMEOUT};
+use crate::cluster::client::{self, Authentication, Credentials, GET_TIMEOUT};
+use crate::cluster::source::{Source, of_report};
 use crate::protocols::{Server, Unavailable};
-use crate::source::{Source, of_report};
 use crate::{Admin, ProtocolOptions, Report, Role, ViewReport};
 
 impl Admin {

@@ -9,7 +9,7 @@ use tls::Acceptor;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 
-use crate::connections::{self, Security, Server};
+use super::connections::{self, Security, Server};
 use crate::{Admin, Role};
 
 /// Pages that check their own callers. Each request has a [`Connection`] in its extensions.

@@ -11,10 +11,12 @@ use axum::middleware::from_fn;
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::{get, post};
 
-use crate::access::{Role, audit, require};
-use crate::{
-    LOCAL_SENTENCE, Shared, activity, archive, diary, import, load, members, metrics, snapshot, status, upgrade, view,
-};
+use crate::backups::{archive, import, load, snapshot};
+use crate::membership::{members, upgrade};
+use crate::protocols::view;
+use crate::security::access::{Role, audit, require};
+use crate::status::{diary, metrics};
+use crate::{LOCAL_SENTENCE, Shared, activity, status};
 
 const INDEX: &str = "\
 conclave admin address
@@ -57,7 +59,7 @@ pub(crate) fn router(shared: &Arc<Shared>) -> Router {
         .route("/import", get(import::show))
         .route("/load", get(load::show))
         .route("/members", get(members::list))
-        .route("/settings", get(crate::settings::show))
+        .route("/settings", get(crate::status::settings::show))
         .route("/status", get(status::show))
         .route("/status/follow", get(status::follow))
         .route("/upgrade", get(upgrade::show))
@@ -68,26 +70,26 @@ pub(crate) fn router(shared: &Arc<Shared>) -> Router {
         .route("/clients", get(activity::show_clients))
         .route("/slow", get(activity::show_slow))
         .route("/view/{protocol}/clients", get(view::clients))
-        .route("/view/{protocol}/item-clients", get(crate::item_clients::show))
-        .route("/view/{protocol}/largest", get(crate::sizes::show))
+        .route("/view/{protocol}/item-clients", get(crate::protocols::item_clients::show))
+        .route("/view/{protocol}/largest", get(crate::protocols::sizes::show))
         .route("/view/{protocol}/resources/{kind}", get(view::resources));
 
     let operator = Router::new()
         .route("/snapshot", get(snapshot::send))
         .route("/upgrade", post(upgrade::order))
         .route_layer(from_fn(audit))
-        .route("/audit", get(crate::audit::show))
+        .route("/audit", get(crate::security::audit::show))
         .route("/accounts", get(accounts))
         .route("/clients/connection", get(activity::ending::show))
         .route("/clients/end", post(activity::ending::end))
         .route("/import", post(import::order))
-        .route("/members/join", post(crate::join::answer))
+        .route("/members/join", post(crate::membership::join::answer))
         .route("/members", post(members::order));
     #[cfg(debug_assertions)]
     let operator = operator
-        .route("/debug/crash", post(crate::debug::crash))
-        .route("/debug/damage", post(crate::debug::damage))
-        .route("/debug/panic", post(crate::debug::panic));
+        .route("/debug/crash", post(crate::server::debug::crash))
+        .route("/debug/damage", post(crate::server::debug::damage))
+        .route("/debug/panic", post(crate::server::debug::panic));
 
     let hosts = &shared.admin.hosts;
     let mounted =

@@ -77,7 +77,7 @@ impl ClientsReport {
 
         let mut limit_refusals = BTreeMap::new();
         for protocol in admin.all_protocols() {
-            for refusal in crate::refusals::all(member, protocol) {
+            for refusal in crate::problems::refusals::all(member, protocol) {
                 *limit_refusals.entry((protocol.scope.name, refusal.limit)).or_insert(0_u64) += refusal.total;
             }
         }

@@ -12,10 +12,11 @@ use node::{Diary, Handle, Histogram};
 use serde::{Deserialize, Serialize};
 use tokio::task::spawn_blocking;
 
-use crate::settings::checksums;
-use crate::source::Source;
-use crate::take_over::{Cluster, TakeOverReport};
-use crate::{Accounts, Admin, CertificateFile, MemoryReport, Report, Settings, StopState, Template, time_format};
+use super::settings::checksums;
+use crate::cluster::source::Source;
+use crate::membership::take_over::{Cluster, TakeOverReport};
+use crate::text::time_format;
+use crate::{Accounts, Admin, CertificateFile, MemoryReport, Report, Settings, StopState, Template};
 
 const INTERVAL: Duration = Duration::from_secs(5);
 /// Percentiles cover this number of intervals.
@@ -195,7 +196,7 @@ impl Host {
         let mut folders = self.options.data.ancestors().chain([Path::new(".")]);
         let disk = folders.find_map(|folder| rustix::fs::statvfs(folder).ok());
         let short_bytes = self.options.short_memory_bytes.unwrap_or(u64::MAX);
-        let memory_shortage = crate::container::shortage(self.options.memory_bytes, short_bytes);
+        let memory_shortage = crate::status::container::shortage(self.options.memory_bytes, short_bytes);
         if let Some(shortage) = memory_shortage.as_ref().filter(|_| self.measured().files.memory_shortage.is_none()) {
             tracing::warn!("{shortage}");
         }
@@ -229,7 +230,7 @@ pub(crate) async fn measure(admin: Arc<Admin>) -> Infallible {
         let _ = spawn_blocking(move || reader.host.read_files(&reader.access.accounts)).await;
         if let Some(member) = admin.handle() {
             admin.host.keep(Reading::of(member));
-            let refusal = crate::certificates::own_refusal(&admin, member).await;
+            let refusal = crate::security::certificates::own_refusal(&admin, member).await;
             admin.host.measured().certificate_refusal = refusal;
         }
         tokio::time::sleep(INTERVAL).await;

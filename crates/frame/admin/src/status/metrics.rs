@@ -10,7 +10,7 @@ use frontend::MetricsPage;
 use frontend::view::metrics::label;
 use node::{MemberRole, Status};
 
-use crate::clients::{ClientsReport, Usage};
+use super::clients::{ClientsReport, Usage};
 use crate::{MemoryReport, Shared, ViewReport, starting};
 
 const CONTENT_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
@@ -21,7 +21,7 @@ pub(crate) async fn show(State(shared): State<Arc<Shared>>) -> Response {
     let admin = &shared.admin;
     let Some(handle) = admin.handle.get() else { return starting(admin) };
     let mut view = ViewReport::of_all(admin, handle, SUMMARY_TIMEOUT).await;
-    view.problems.extend(admin.comparison.latest().into_iter().chain(crate::ports::open_steps(&view.ports)));
+    view.problems.extend(admin.comparison.latest().into_iter().chain(crate::security::ports::open_steps(&view.ports)));
     let clients = ClientsReport::of(admin, handle);
     let memory = MemoryReport::of(handle);
     let lag_seconds = admin.report_of(handle).backup.map_or(0, |backup| backup.lag_milliseconds / 1000);

@@ -1,4 +1,26 @@
 //! `/health`, `/status` and `/status/follow`: the member's own state.
+//!
+//! | module | job |
+//! |---|---|
+//! | `report` | the JSON of `/status` and `/health` |
+//! | `probe` | the readiness probe |
+//! | `host`, `container` | measurements of the machine; the limits of the process's cgroup |
+//! | `clients`, `footprint` | the connections of each port; the holders of memory and disk |
+//! | `stop` | the progress of a stop |
+//! | `metrics`, `diary`, `settings` | the routes of these names |
+
+pub(crate) mod clients;
+pub mod container;
+pub(crate) mod diary;
+pub(crate) mod footprint;
+pub(crate) mod host;
+pub(crate) mod metrics;
+pub(crate) mod probe;
+pub(crate) mod report;
+#[cfg(test)]
+pub(crate) mod report_tests;
+pub(crate) mod settings;
+pub(crate) mod stop;
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -12,8 +34,8 @@ use node::{Members, NodeId, Status};
 use tokio::sync::{mpsc, watch};
 use tokio_stream::wrappers::ReceiverStream;
 
-use crate::clients::ClientsReport;
-use crate::report::{Health, Report};
+use self::clients::ClientsReport;
+use self::report::{Health, Report};
 use crate::{Shared, starting};
 
 impl Shared {

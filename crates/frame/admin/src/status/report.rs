@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use node::{DiskUsage, Finding, FindingKind, NodeId, SnapshotTransferStatus, Status};
 use serde::{Deserialize, Serialize};
 
-use crate::{FindingReport, HostReport, MemoryReport, Stop, findings};
+use crate::problems::findings;
+use crate::{FindingReport, HostReport, MemoryReport, Stop};
 
 /// The answer of `/status`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -188,7 +189,7 @@ impl BackupReport {
     pub(crate) fn set_lag(&mut self, since_unix_milliseconds: Option<u64>, flush_interval: std::time::Duration) {
         const PATIENCE: std::time::Duration = std::time::Duration::from_secs(300);
         self.lag_milliseconds =
-            since_unix_milliseconds.map_or(0, |since| crate::time_format::now().saturating_sub(since));
+            since_unix_milliseconds.map_or(0, |since| crate::text::time_format::now().saturating_sub(since));
         self.lag_limit_milliseconds = u64::try_from((PATIENCE + flush_interval * 3).as_millis()).ok();
     }
 

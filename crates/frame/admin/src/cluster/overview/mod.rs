@@ -11,9 +11,9 @@ use frontend::view::{Fields, Problem, Severity};
 use node::DiskUsage;
 use serde::Serialize;
 
-use crate::findings::{FindingReport, STALLS_OF_LINKS};
-use crate::source::{Source, of_report};
-use crate::view::NOT_CAUGHT_UP;
+use super::source::{Source, of_report};
+use crate::problems::findings::{FindingReport, STALLS_OF_LINKS};
+use crate::protocols::view::NOT_CAUGHT_UP;
 use crate::{ADMIN, MemberReport, MemoryReport, ProtocolReport, ProtocolState, Report, ViewReport, member_problems};
 
 /// The answers of one member.
@@ -185,7 +185,7 @@ impl Overview {
             failures_tolerated: voters().filter(makes_progress).count().saturating_sub(quorum),
             protocols: protocols(current, &ranked, front_ends),
             ports: ports(&ranked).to_vec(),
-            certificates: crate::certificates::rows(&reports(&ranked)),
+            certificates: crate::security::certificates::rows(&reports(&ranked)),
             problems: problems(current, &ranked, &outsiders),
             members,
         })
@@ -220,7 +220,7 @@ fn members(current: &Report, answers: &[Answer], ranked: &[(&Report, &Answer)]) 
             name: member.name.clone(),
             admin: member.client.get(ADMIN).cloned().unwrap_or_default(),
             role: report.map_or_else(|| "unreachable".to_owned(), |report| report.role.clone()),
-            zone: crate::zones::zone_of(&member.name, &reports).cloned(),
+            zone: crate::problems::zones::zone_of(&member.name, &reports).cloned(),
             entries_behind: has.map(|has| current.commit.saturating_sub(has)),
             state_bytes: report.map(|report| report.state_bytes),
             memory: report.and_then(|report| report.memory),
@@ -298,9 +298,9 @@ fn problems(current: &Report, ranked: &[(&Report, &Answer)], outsiders: &[&Repor
     let is_explained =
         |finding: &&FindingReport| STALLS_OF_LINKS.contains(&&*finding.kind) && knows_of_loss(&finding.member);
     open.0.retain(|open| open.protocol.is_some() || !STALLS_OF_LINKS.contains(&&*open.problem.kind));
-    let mut found = crate::findings::problems(findings.filter(|finding| !is_explained(finding)));
-    found.extend(crate::comparison::problems(current, &reports(ranked)));
-    found.extend(crate::ports::open_steps(ports(ranked)));
+    let mut found = crate::problems::findings::problems(findings.filter(|finding| !is_explained(finding)));
+    found.extend(crate::problems::comparison::problems(current, &reports(ranked)));
+    found.extend(crate::security::ports::open_steps(ports(ranked)));
     open.0.retain(|open| open.protocol.is_some() || found.iter().all(|found| found.kind != open.problem.kind));
     open.add(None, &current.name, &found, true);
 

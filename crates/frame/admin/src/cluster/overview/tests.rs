@@ -6,7 +6,7 @@ const COMMIT: u64 = 100;
 
 /// The answer of a member that serves. The leader knows that m3 has the entries up to `matched`.
 fn serving(id: u64, matched: u64) -> Answer {
-    let example = Report::of(&crate::tests::leading());
+    let example = Report::of(&crate::status::report_tests::leading());
     let member = |other: u64| MemberReport {
         id: other,
         name: format!("m{other}"),

@@ -3,7 +3,7 @@
 use node::{DiaryEntry, Facts};
 
 use super::{Cause, Condition, Election, KnownLeader, MemberDiary, Statement, conditions, statements};
-use crate::time_format::{date, span, time_of_day};
+use crate::text::time_format::{date, span, time_of_day};
 
 /// The answer, one sentence or two to a line, the most important first. `entries` are in one order, `now` is in
 /// milliseconds since 1970.

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use node::{Failure, Handle, MemberEntry, Members, MembershipChange, NodeId, Reason, Refused};
 
-use crate::members::{Request, carry_out, report};
+use super::members::{Request, carry_out, report};
 use crate::{Admin, Failed, MembersReport, Order, Report};
 
 /// A member that lacks more entries counts as behind. Under load, a healthy one lacks those that are on their way.

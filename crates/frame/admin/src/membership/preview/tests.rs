@@ -28,7 +28,7 @@ fn members() -> Members {
 
 /// The leader's status, with the last entry of each member. `None`: it is not connected.
 fn status(matched: [Option<u64>; 4]) -> Report {
-    let example = Report::of(&crate::tests::leading());
+    let example = Report::of(&crate::status::report_tests::leading());
     let member = |(id, matched): (u64, Option<u64>)| MemberReport {
         id,
         name: format!("m{id}"),

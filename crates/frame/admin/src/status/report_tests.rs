@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 
 use node::{Counters, MemberRole, MemberStatus, NodeId, RoleChange, Status};
 
-use crate::clients::ClientsReport;
+use super::clients::ClientsReport;
+use super::metrics;
+use super::report::Health;
 use crate::problems::mixed_versions;
-use crate::report::Health;
-use crate::{Report, ViewReport, member_problems, metrics};
+use crate::{Report, ViewReport, member_problems};
 
 fn member(id: u64, connected: bool, matched: Option<u64>) -> MemberStatus {
     MemberStatus {
@@ -226,7 +227,7 @@ fn a_container_with_too_little_memory_is_a_problem() {
 #[test]
 fn a_backup_lags_by_the_age_of_its_oldest_missing_change_and_not_by_that_of_its_last_write() {
     let lags = |age_seconds: Option<u64>, flush_seconds| {
-        let since = age_seconds.map(|age| crate::time_format::now() - 1000 * age);
+        let since = age_seconds.map(|age| crate::text::time_format::now() - 1000 * age);
         let backup = node::BackupStatus { unix_milliseconds: 1, ..Default::default() };
         let mut report = Report::of(&Status { backup: Some(backup), ..leading() });
         report.backup.as_mut().unwrap().set_lag(since, std::time::Duration::from_secs(flush_seconds));
