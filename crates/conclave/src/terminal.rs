@@ -26,14 +26,21 @@ pub(crate) fn print_note(line: &str) {
     let _ = writeln!(std::io::stderr(), "{line}");
 }
 
-/// Fails unless the user answers yes. Beside JSON, the question goes to standard error.
-pub(crate) fn confirm(is_beside_json: bool) -> anyhow::Result<()> {
-    const QUESTION: &str = "Continue? [y/N] ";
-    if is_beside_json {
-        print_note(QUESTION);
-    } else {
-        print(QUESTION);
-    }
+const QUESTION: &str = "Continue? [y/N] ";
+
+/// Fails unless the user answers yes.
+pub(crate) fn confirm() -> anyhow::Result<()> {
+    print(QUESTION);
+    read_yes()
+}
+
+/// The same with the question on standard error.
+pub(crate) fn confirm_beside_json() -> anyhow::Result<()> {
+    print_note(QUESTION);
+    read_yes()
+}
+
+fn read_yes() -> anyhow::Result<()> {
     let input = std::io::stdin();
     let mut answer = String::new();
     input.lock().read_line(&mut answer).context("cannot read the answer")?;

@@ -50,11 +50,8 @@ struct Target {
 }
 
 /// Prints what was asked for. An error if the log is damaged.
-pub(crate) fn run(arguments: Arguments) -> anyhow::Result<()> {
-    let (target, from, dumping, values) = match arguments.task {
-        Task::Dump { target, from, values } => (target, from, true, values),
-        Task::Verify { target } => (target, 0, false, false),
-    };
+pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
+    let (Task::Dump { target, .. } | Task::Verify { target }) = &arguments.task;
     let data = match (&target.data, &target.config) {
         (Some(data), _) => data.clone(),
         (None, Some(file)) => config::load(file)?.configuration.data_folder(),
@@ -62,11 +59,14 @@ pub(crate) fn run(arguments: Arguments) -> anyhow::Result<()> {
     };
 
     let tell = |mut line: LogLine| {
-        if !values {
+        if !matches!(arguments.task, Task::Dump { values: true, .. }) {
             line.entries.iter_mut().flat_map(|entry| &mut entry.changes).for_each(|change| change.value = None);
         }
-        let wanted = dumping && line.sequence.is_none_or(|sequence| sequence >= from) || line.what == "damage";
-        if wanted {
+        let is_dumped = match arguments.task {
+            Task::Dump { from, .. } => line.sequence.is_none_or(|sequence| sequence >= from),
+            Task::Verify { .. } => false,
+        };
+        if is_dumped || line.what == "damage" {
             terminal::print(&if target.json { format!("{}\n", json(&line)) } else { describe(&line) });
         }
     };

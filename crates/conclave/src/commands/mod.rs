@@ -168,7 +168,7 @@ fn dispatch(command: Command) -> anyhow::Result<()> {
             terminal::print(&arguments.script(Arguments::command()));
             Ok(())
         }
-        Command::Log(arguments) => log::run(arguments),
+        Command::Log(arguments) => log::run(&arguments),
         Command::Snapshot(arguments) => runtime()?.block_on(snapshot::run(arguments)),
         Command::Restore(arguments) => restore::run(&arguments),
         Command::Import(ImportCommand::OfProtocol(command)) => command.run(),

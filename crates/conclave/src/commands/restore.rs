@@ -101,7 +101,7 @@ pub(crate) fn parse_ensemble(text: &str) -> Result<u64, String> {
 pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
     let is_reading = arguments.list || arguments.check;
     let is_folder = arguments.from.as_ref().is_some_and(|from| !from.to_string_lossy().contains("://"));
-    let config = arguments.config.as_deref().filter(|_| !(is_reading && is_folder));
+    let config = if is_reading && is_folder { None } else { arguments.config.as_deref() };
     let configuration = config.map(|file| config::load_as(file, arguments.member.as_deref())).transpose()?;
     let configuration = configuration.map(|loaded| loaded.configuration);
 
@@ -115,11 +115,10 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
     }
     let until = arguments.at.as_deref().map_or(Ok(Until::Newest), moment_wanted)?;
 
-    let configuration = match arguments.check {
-        true => None,
-        false => {
-            Some(configuration.context("missing --config: give the file of the new member, or --check or --list")?)
-        }
+    let configuration = if arguments.check {
+        None
+    } else {
+        Some(configuration.context("missing --config: give the file of the new member, or --check or --list")?)
     };
     if let Some(configuration) = &configuration {
         // Before the download, which may take long.
@@ -203,12 +202,12 @@ pub(crate) fn found(
         format!("Before the start, set data = \"{}\", or move the folder to {}\n", folder.display(), own.display())
     };
     let ahead = if is_ahead { AHEAD_OF_CLOCK } else { "" };
-    let others = match target.alone {
-        true if is_in_pod(configuration) => format!("It has only this member. {STEPS_IN_POD}"),
-        true => "It has only this member. Start the others with empty data folders, and let them join".to_owned(),
-        false => {
-            format!("Restore the same {source} for every member of {} before you start any", configuration.ensemble)
-        }
+    let others = if !target.alone {
+        format!("Restore the same {source} for every member of {} before you start any", configuration.ensemble)
+    } else if is_in_pod(configuration) {
+        format!("It has only this member. {STEPS_IN_POD}")
+    } else {
+        "It has only this member. Start the others with empty data folders, and let them join".to_owned()
     };
     Ok((options.data, format!("the new cluster starts at revision {revision} or above. {others}\n{advice}{ahead}")))
 }
@@ -277,8 +276,8 @@ fn list(place: &Place) -> anyhow::Result<()> {
 }
 
 fn describe(state: &ArchiveSnapshot, next: Option<&ArchiveSnapshot>) -> String {
-    let gap = next.filter(|next| next.index > state.reaches);
-    let gap = gap.map_or("", |_| "; then a gap up to the next one");
+    let has_gap = next.is_some_and(|next| next.index > state.reaches);
+    let gap = if has_gap { "; then a gap up to the next one" } else { "" };
     format!(
         "cluster {:016x}: from revision {} ({}, entry {}) to entry {}{gap}",
         state.ensemble_id,

@@ -71,10 +71,25 @@ async fn newest(sources: &[Source]) -> anyhow::Result<(&Source, UpgradeReport)> 
     best.with_context(|| format!("no member of the new version reachable:\n{}", problems.join("\n")))
 }
 
-/// Ranks reports. A member that is cut off may have missed the end of the upgrade, and only the leader has the timer.
-/// An old member that reaches no new one calls the upgrade finished.
-fn knowledge(report: &UpgradeReport) -> (u16, bool, bool, bool) {
-    (report.peer_protocol, !report.finished, report.finishes_unix_milliseconds.is_some(), report.waits.is_none())
+/// The rank of a report. An earlier field counts more.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Knowledge {
+    /// A member that is cut off may have missed the end of the upgrade.
+    peer_protocol: u16,
+    /// An old member that reaches no new one calls the upgrade finished.
+    is_unfinished: bool,
+    /// Only the leader has the timer.
+    has_timer: bool,
+    waits_for_nothing: bool,
+}
+
+fn knowledge(report: &UpgradeReport) -> Knowledge {
+    Knowledge {
+        peer_protocol: report.peer_protocol,
+        is_unfinished: !report.finished,
+        has_timer: report.finishes_unix_milliseconds.is_some(),
+        waits_for_nothing: report.waits.is_none(),
+    }
 }
 
 /// Where versions differ, only a member of the older one sees nothing to wait for.

@@ -29,7 +29,7 @@ impl Configuration {
             Some(_) => TlsFiles { client_optional: true, ..self.peers_tls.clone() },
             None => TlsFiles { client_authorities: None, ..self.tls.clone() },
         };
-        let acceptor = files.settings(&self.base).filter(|_| self.accounts.exist()).map(tls::Acceptor::new);
+        let acceptor = if self.accounts.exist() { files.settings(&self.base).map(tls::Acceptor::new) } else { None };
         let own = self.clone();
         Ok(AccessOptions {
             accounts: self.accounts.open(&self.base).map_err(anyhow::Error::msg)?,
@@ -125,8 +125,12 @@ pub(crate) fn warnings(configuration: &Configuration) -> Vec<String> {
     let problem = admin::open_beside_guarded(&ports);
     let open = ports.iter().filter(|port| port.is_open);
     let open: Vec<&str> = open.map(|port| port.port.as_str()).collect();
-    let of_open = (problem.count > 0).then(|| format!("{}: {}. {}", problem.text, open.join(", "), problem.advice));
-    of_open.into_iter().chain(ports.into_iter().flat_map(|port| port.warnings)).collect()
+    let mut warnings = Vec::new();
+    if problem.count > 0 {
+        warnings.push(format!("{}: {}. {}", problem.text, open.join(", "), problem.advice));
+    }
+    warnings.extend(ports.into_iter().flat_map(|port| port.warnings));
+    warnings
 }
 
 /// The ports as a table for people.

@@ -85,7 +85,10 @@ pub(crate) fn source(from: Option<&Path>, configuration: Option<&Configuration>)
             (Some(url), _) => bucket(configuration, url, Reader::Restore),
             (None, Some(folder)) => {
                 let folder = std::path::absolute(configuration.base.join(folder))?;
-                let shared = folder.parent().filter(|_| folder.ends_with(MEMBER)).unwrap_or(&folder);
+                let shared = match folder.parent() {
+                    Some(parent) if folder.ends_with(MEMBER) => parent,
+                    _ => &folder,
+                };
                 let shared = shared.to_string_lossy().replace(MEMBER, &configuration.member);
                 Ok(Place::folder(Path::new(&shared)))
             }

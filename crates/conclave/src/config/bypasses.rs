@@ -44,7 +44,7 @@ impl Configuration {
     /// The remedies, if a client on another machine can act as a member and no key accepts that.
     pub(crate) fn open_peer_port(&self) -> Option<&'static str> {
         let is_chosen = self.peers_tls.certificate.is_some() || self.peers_tls.client_optional;
-        (!is_chosen && !self.is_on_loopback(PEER)).then_some(PEER_REMEDIES)
+        if is_chosen || self.is_on_loopback(PEER) { None } else { Some(PEER_REMEDIES) }
     }
 
     /// The problem of an open peer port beside a login.
@@ -54,9 +54,11 @@ impl Configuration {
         if self.accounts.exist() || self.login_proxies().is_some() {
             logins.push(ADMIN);
         }
-        (!logins.is_empty()).then(|| {
-            format!("the peer port has no TLS, so its clients bypass the login of {}: {remedies}", logins.join(", "))
-        })
+        if logins.is_empty() {
+            return None;
+        }
+
+        Some(format!("the peer port has no TLS, so its clients bypass the login of {}: {remedies}", logins.join(", ")))
     }
 
     /// A served protocol without a login, whose data have a login in another protocol of any member, and that problem.

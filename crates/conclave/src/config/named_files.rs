@@ -12,9 +12,11 @@ use crate::protocols::FRONT_ENDS;
 impl Configuration {
     /// The file that a key names or inherits. `None` also for an unknown key.
     pub(super) fn file_of(&self, key: &str) -> Option<PathBuf> {
-        let is_set = self.stated.contains(key) || self.inherited.contains(key);
-        let file = is_set.then(|| self.show(key)).filter(|file| *file != Configuration::default().show(key))?;
-        Some(self.base.join(file))
+        if !self.stated.contains(key) && !self.inherited.contains(key) {
+            return None;
+        }
+        let file = self.show(key);
+        if file == Configuration::default().show(key) { None } else { Some(self.base.join(file)) }
     }
 }
 
@@ -47,7 +49,8 @@ pub(crate) fn invalid_files(configuration: &Configuration, unreadable: &[(&str, 
     let checked = FRONT_ENDS
         .iter()
         .filter(|front_end| configuration.listen_on(front_end.name).is_some() && is_readable(front_end.name));
-    let accounts = configuration.accounts.open(&configuration.base).err().filter(|_| is_readable(super::ADMIN));
+    let accounts =
+        if is_readable(super::ADMIN) { configuration.accounts.open(&configuration.base).err() } else { None };
     checked
         .flat_map(|&front_end| configuration.protocols.of(front_end).check_files(&configuration.base))
         .chain(accounts)

@@ -13,7 +13,8 @@ impl Configuration {
             PEER => [self.optional_peer_tls(), None],
             ADMIN => [self.unneeded_accounts(), None],
             "console.listen" => [self.shared_authority("console"), self.wide_proxies()],
-            section => [self.shared_authority(section), self.unused_authority(section).filter(|_| !port.is_guarded)],
+            section if port.is_guarded => [self.shared_authority(section), None],
+            section => [self.shared_authority(section), self.unused_authority(section)],
         };
         found.into_iter().flatten().collect()
     }
@@ -31,12 +32,13 @@ impl Configuration {
     fn wide_proxies(&self) -> Option<String> {
         let text = "console.trusted_proxies has a network of more than 256 addresses, and each can log in by two headers: \
                     list only the addresses of the proxy";
-        Proxies::parse("", self.login_proxies()?).ok()?.has_wide_network().then(|| text.to_owned())
+        let proxies = Proxies::parse("", self.login_proxies()?).ok()?;
+        proxies.has_wide_network().then(|| text.to_owned())
     }
 
     /// The addresses whose headers name a user of the console.
     pub(super) fn login_proxies(&self) -> Option<&str> {
-        self.console.trusted_proxies.as_deref().filter(|_| self.console.proxy_user_header.is_some())
+        if self.console.proxy_user_header.is_some() { self.console.trusted_proxies.as_deref() } else { None }
     }
 
     /// Two keys with the same path need no file: the configuration may be checked on another machine.
@@ -45,12 +47,14 @@ impl Configuration {
         let clients = self.file_of(&key)?;
         let members = self.file_of("peers.tls_authorities")?;
         let is_shared = clients == members || Bundle::in_use(&clients)?.is_trusted_by(&Bundle::in_use(&members)?);
-        is_shared.then(|| {
-            format!(
-                "peers.tls_authorities trusts a CA of {key}, so each of these clients can act as a member and download all data: \
-                 give the members a CA of their own"
-            )
-        })
+        if !is_shared {
+            return None;
+        }
+
+        Some(format!(
+            "peers.tls_authorities trusts a CA of {key}, so each of these clients can act as a member and download all data: \
+             give the members a CA of their own"
+        ))
     }
 
     /// With a certificate of its own, a protocol follows its original, which may take clients without TLS.
@@ -58,9 +62,13 @@ impl Configuration {
         self.file_of(&format!("{section}.tls_client_authorities"))?;
         let choices = ["tls_mode", "tls_listen", "tls_client_optional", "tls_required", "tls_on_plain_port"];
         let is_chosen = choices.iter().any(|key| self.stated.contains(&format!("{section}.{key}")));
-        (!is_chosen).then(|| {
-            format!("{section}.tls_client_authorities is set, but a client without TLS needs no certificate: set {section}.tls_mode to required")
-        })
+        if is_chosen {
+            return None;
+        }
+
+        Some(format!(
+            "{section}.tls_client_authorities is set, but a client without TLS needs no certificate: set {section}.tls_mode to required"
+        ))
     }
 }
 

@@ -86,7 +86,7 @@ fn filter(chosen: &str) -> anyhow::Result<Targets> {
     let is_known = |part: &str| {
         part.split('=').all(|word| !word.is_empty()) && (part.contains('=') || part.parse::<LevelFilter>().is_ok())
     };
-    let filter = text.parse().ok().filter(|_| text.split(',').all(is_known));
+    let filter = if text.split(',').all(is_known) { text.parse().ok() } else { None };
     filter.with_context(|| format!("invalid {FILTER} = {chosen:?}: use error, warn, info or debug"))
 }
 

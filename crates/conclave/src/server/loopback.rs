@@ -71,7 +71,7 @@ async fn peer_elsewhere(configuration: &Configuration, resolver: &Resolver) -> O
         let resolver = resolver.clone();
         lookups.spawn(async move {
             let found = resolver.resolve(&member.addresses[PEER], PEERS_TIMEOUT).await.ok()?;
-            (!found.into_iter().any(is_of_this_machine)).then_some(member.name)
+            if found.into_iter().any(is_of_this_machine) { None } else { Some(member.name) }
         });
     }
     lookups.join_all().await.into_iter().flatten().min()

@@ -30,12 +30,14 @@ impl OpenFiles {
     /// What to do about a limit that is low.
     pub(crate) fn advice(self) -> Option<String> {
         let OpenFiles { limit, .. } = self;
-        (limit < FEW).then(|| {
-            format!(
-                "too few open files: the limit is {limit}, and each client needs one. Allow {FEW} or more: LimitNOFILE= (systemd) or \
-                 `ulimit -n`"
-            )
-        })
+        if limit >= FEW {
+            return None;
+        }
+
+        Some(format!(
+            "too few open files: the limit is {limit}, and each client needs one. Allow {FEW} or more: LimitNOFILE= (systemd) or \
+             `ulimit -n`"
+        ))
     }
 }
 

@@ -34,7 +34,8 @@ pub(crate) async fn report_start(member: Handle) -> Infallible {
 
 /// Marks the orderly stop of a member that had a quorum. The start after a crash waits for none: `apt` would hang behind it.
 pub(crate) fn note_stop(member: &Handle) {
-    if let Some(marker) = marker().filter(|_| member.has_caught_up())
+    if member.has_caught_up()
+        && let Some(marker) = marker()
         && let Err(error) = std::fs::write(&marker, "")
     {
         warn!("cannot write {}: {error}. `systemctl restart` will not wait for a quorum", marker.display());

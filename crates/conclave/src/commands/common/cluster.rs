@@ -45,7 +45,8 @@ impl Cluster {
 
     /// The addresses of `--admin` or of its variable. A host without a port has the standard one.
     pub(crate) fn addresses(&self) -> anyhow::Result<Vec<String>> {
-        let inherited = variable(ADMIN_VARIABLE).filter(|_| !self.is_named()).map(|text| text.display().to_string());
+        let inherited =
+            if self.is_named() { None } else { variable(ADMIN_VARIABLE).map(|text| text.display().to_string()) };
         let listed = self.admin.iter().chain(&inherited).flat_map(|list| list.split(',')).map(str::trim);
         listed.map(admin_address).collect()
     }
@@ -55,14 +56,15 @@ impl Cluster {
         if self.is_named() || variable(ADMIN_VARIABLE).is_some() {
             return self.config.as_deref();
         }
-        let has_dev_folder = has_dev_folder();
-        let inherited = config_variable::file().filter(|file| file.exists() || !has_dev_folder);
-        inherited.or_else(|| config_variable::package_file().filter(|_| !has_dev_folder))
+        if has_dev_folder() {
+            return config_variable::file().filter(|file| file.exists());
+        }
+        config_variable::file().or_else(config_variable::package_file)
     }
 
     fn dev_folder(&self) -> Option<PathBuf> {
         let is_default = !self.is_named() && variable(ADMIN_VARIABLE).is_none() && self.config().is_none();
-        self.data.clone().or_else(|| (is_default && has_dev_folder()).then(dev_defaults::folder))
+        if is_default && has_dev_folder() { Some(dev_defaults::folder()) } else { self.data.clone() }
     }
 
     /// All members that the arguments lead to.

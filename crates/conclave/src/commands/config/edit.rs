@@ -72,7 +72,9 @@ pub(super) fn add_protocol(text: &str, configuration: &Configuration, protocol: 
 
     let mut keys: BTreeMap<_, _> = protocol.access.setup.iter().map(|setup| setting(name, *setup)).collect();
     keys.retain(|key, _| !configuration.stated.contains(key));
-    if let Some(host) = wildcard(configuration).filter(|_| !configuration.listen.contains_key(name)) {
+    if let Some(host) = wildcard(configuration)
+        && !configuration.listen.contains_key(name)
+    {
         let own = configuration.own();
         keys.insert(format!("listen.{name}"), Address::on(&host, own.port_of(protocol)).to_string());
     }
@@ -144,7 +146,7 @@ pub(super) fn hand_to(text: &str, from: &Member, to: &Member) -> anyhow::Result<
     for (section, table) in &document {
         for (key, value) in table.get_ref().as_table().into_iter().flatten() {
             let listens = section.get_ref() == "listen" || key.get_ref().ends_with("listen");
-            if let Some(list) = value.get_ref().as_str().filter(|_| listens) {
+            if listens && let Some(list) = value.get_ref().as_str() {
                 let list: Vec<String> = list.split(',').map(moved).collect();
                 edits.push((value.span(), toml::Value::String(list.join(",")).to_string()));
             }

@@ -94,7 +94,9 @@ fn changes(arguments: &Arguments, config: &Path, folder: &Path) -> anyhow::Resul
     if let Some(name) = &arguments.protocol {
         let text = fs::read_to_string(config)?;
         let new = edit::add_protocol(&text, &configuration, crate::protocols::named(name)?)?;
-        changes.extend((new != text).then(|| (config.to_owned(), new.into_bytes())));
+        if new != text {
+            changes.push((config.to_owned(), new.into_bytes()));
+        }
     }
     Ok(changes)
 }

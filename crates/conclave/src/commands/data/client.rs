@@ -258,9 +258,12 @@ fn is_unknown_request(error: &anyhow::Error) -> bool {
 
 /// The problem of a request that may be sent again. Any other one is the command's error.
 fn passing_problem(error: anyhow::Error, request: &Request, source: &Source) -> anyhow::Result<anyhow::Error> {
-    let unknown = |error: anyhow::Error| match request.operation.is_repeatable() {
-        true => Ok(error),
-        false => Err(error.context("the change may or may not be applied")),
+    let unknown = |error: anyhow::Error| {
+        if request.operation.is_repeatable() {
+            Ok(error)
+        } else {
+            Err(error.context("the change may or may not be applied"))
+        }
     };
     let Some(HttpError { status, reason, .. }) = error.downcast_ref() else { return unknown(error) };
     let reason = crate::terminal::printable(reason);

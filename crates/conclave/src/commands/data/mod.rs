@@ -173,8 +173,8 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
     let json = arguments.json;
     let client = |path| arguments.client(path);
     match &arguments.task {
-        Task::Ls { path: None, .. } => read::protocols(arguments, false),
-        Task::Du { path: None, .. } => read::protocols(arguments, true),
+        Task::Ls { path: None, .. } => read::protocols(arguments),
+        Task::Du { path: None, .. } => read::protocol_sizes(arguments),
         Task::Ls { path: Some(path), recursive, deleted } => read::list(&mut client(path)?, *recursive, *deleted, json),
         Task::Du { path: Some(path), depth } => read::sizes(&mut client(path)?, *depth, json),
         Task::Get { path, version } => read::get(&mut client(&path.path)?, version.clone(), json),
@@ -214,7 +214,11 @@ fn remove(client: &mut Client, is_recursive: bool, is_confirmed: bool, json: boo
     let count = if is_recursive { client.ask(Operation::Count)? } else { 1 };
     if is_recursive && count > 0 && !is_confirmed {
         terminal::print_note(&format!("Items to delete below {}: {count}", client.shown_path()));
-        terminal::confirm(json)?;
+        if json {
+            terminal::confirm_beside_json()?;
+        } else {
+            terminal::confirm()?;
+        }
     }
     if count > 0 {
         client.ask::<()>(if is_recursive { Operation::DeleteFolder { count } } else { Operation::Delete })?;

@@ -98,14 +98,21 @@ pub(super) fn apply(
         terminal::print_note(&describe(client, format, &source, &effects));
     }
     if asks {
-        terminal::confirm(json)?;
+        if json {
+            terminal::confirm_beside_json()?;
+        } else {
+            terminal::confirm()?;
+        }
     }
 
     let mut saved = None;
     if source.must_be_saved && !due.is_empty() {
         let file = format.save(&source.items, client.data_folder())?;
-        let words = ["import".to_owned(), file.display().to_string()].into_iter();
-        let command = arguments.command_line(words.chain(source.overwrites.then(|| "--overwrite".to_owned())));
+        let mut words = vec!["import".to_owned(), file.display().to_string()];
+        if source.overwrites {
+            words.push("--overwrite".to_owned());
+        }
+        let command = arguments.command_line(words);
         terminal::print_note(&format!("If this run is interrupted, finish it with: {command}"));
         saved = Some((file, command));
     }
@@ -171,7 +178,9 @@ fn describe(client: &mut Client, format: Format, source: &Source, effects: &[(Ef
     let mut list = |title: &str, count: usize, rows: &mut dyn Iterator<Item = String>| {
         lines.push(format!("{title}: {count}"));
         lines.extend(rows.take(NAMES_MAX).map(|row| format!("  {row}")));
-        lines.extend((count > NAMES_MAX).then(|| "  … (--json lists all)".to_owned()));
+        if count > NAMES_MAX {
+            lines.push("  … (--json lists all)".to_owned());
+        }
     };
 
     for (wanted, title) in [
@@ -201,9 +210,9 @@ fn describe(client: &mut Client, format: Format, source: &Source, effects: &[(Ef
         let title = "Items that changed between that moment and their deletion (undelete has their last values)";
         list(title, source.changed_later.len(), &mut source.changed_later.iter().map(row));
     }
-    lines.extend(
-        (source.leased > 0).then(|| format!("Items of leases or sessions, which are left out: {}", source.leased)),
-    );
+    if source.leased > 0 {
+        lines.push(format!("Items of leases or sessions, which are left out: {}", source.leased));
+    }
     lines.join("\n")
 }
 

@@ -22,22 +22,26 @@ fn as_json(value: &impl Serialize) -> String {
     serde_json::to_string(value).expect("names and numbers are JSON")
 }
 
-/// The protocols that any member serves, as folders. The sizes are those that the quota counts.
-pub(super) fn protocols(arguments: &Arguments, with_sizes: bool) -> anyhow::Result<()> {
+/// The protocols that any member serves, as folders.
+pub(super) fn protocols(arguments: &Arguments) -> anyhow::Result<()> {
     let report = first_report(arguments)?;
-    let is_served = |name: &str| report.members.iter().any(|member| member.client.contains_key(name));
-    if !with_sizes {
-        for component in components().iter().filter(|component| is_served(component.base().name)) {
-            let name = format!("{}/", component.name);
-            let folder =
-                Item { name: name.as_str().into(), kind: Kind::Folder, fields: Fields::default(), value: None };
-            terminal::print_line(&if arguments.json { as_json(&folder) } else { name });
-        }
-        return Ok(());
+    for component in components().iter().filter(|component| is_served(&report, component.base().name)) {
+        let name = format!("{}/", component.name);
+        let folder = Item { name: name.as_str().into(), kind: Kind::Folder, fields: Fields::default(), value: None };
+        terminal::print_line(&if arguments.json { as_json(&folder) } else { name });
     }
+    Ok(())
+}
 
+fn is_served(report: &admin::Report, protocol: &str) -> bool {
+    report.members.iter().any(|member| member.client.contains_key(protocol))
+}
+
+/// The sizes of the protocols, as the quota counts them.
+pub(super) fn protocol_sizes(arguments: &Arguments) -> anyhow::Result<()> {
+    let report = first_report(arguments)?;
     let mut sizes: Vec<_> =
-        report.protocol_bytes.iter().filter(|(name, bytes)| **bytes > 0 || is_served(name)).collect();
+        report.protocol_bytes.iter().filter(|(name, bytes)| **bytes > 0 || is_served(&report, name)).collect();
     sizes.sort_by_key(|(_, bytes)| std::cmp::Reverse(**bytes));
     let history = |name: &str| report.protocol_history_bytes.get(name).copied().unwrap_or(0);
     if arguments.json {

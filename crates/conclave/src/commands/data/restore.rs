@@ -62,9 +62,12 @@ pub(super) fn run(client: &mut Client, common: &super::Arguments, arguments: &Ar
         }
         (None, Some(moment)) => {
             // Older members know only the first of these requests.
-            let page = |start| match selection == Selection::default() {
-                true => Operation::Saved { start, moment, overwrites },
-                false => Operation::SavedSelection { start, moment, overwrites, selection: selection.clone() },
+            let page = |start| {
+                if selection == Selection::default() {
+                    Operation::Saved { start, moment, overwrites }
+                } else {
+                    Operation::SavedSelection { start, moment, overwrites, selection: selection.clone() }
+                }
             };
             (source.items, source.leased) = saved_pages(|start| client.ask(page(start)))?;
             match changed_before_deletion(client, moment, &selection, &source.items) {
@@ -104,7 +107,7 @@ fn read_backup(from: &Path, arguments: &Arguments, cluster: &Cluster, protocol: 
         None if is_continuous => bail!("missing --at: name a moment before the mistake"),
         Some(_) if !is_continuous && from.exists() => bail!("{} has only one moment: remove --at", from.display()),
         Some(moment) if is_continuous => {
-            let configuration = cluster.config().filter(|_| !from.is_dir()).map(config::load).transpose()?;
+            let configuration = if from.is_dir() { None } else { cluster.config().map(config::load).transpose()? };
             let mut place =
                 backup_place::source(Some(from), configuration.as_ref().map(|loaded| &loaded.configuration))?;
             if let Some(identity) = &arguments.key.identity {

@@ -67,7 +67,9 @@ pub(super) fn run(client: &mut Client, common: &super::Arguments, arguments: &Ar
         terminal::print_note(table(&deletions.groups, span).trim_end());
     }
 
-    if let Some(doubt) = deletions.doubt().filter(|_| arguments.since.is_none()) {
+    if arguments.since.is_none()
+        && let Some(doubt) = deletions.doubt()
+    {
         let since = date_and_time(latest.first_unix_milliseconds);
         let sentence = format!(
             "the latest group of deletions is unclear, because {doubt}. Choose with --since, such as --since {since}"

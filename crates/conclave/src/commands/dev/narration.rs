@@ -83,7 +83,7 @@ impl ClusterState {
     /// The newest report of a member that runs.
     pub(super) fn report(&self, place: usize) -> Option<&Report> {
         let player = &self.members[place];
-        player.report.as_ref().filter(|_| !player.ended)
+        if player.ended { None } else { player.report.as_ref() }
     }
 
     /// All members run and agree on a leader that commits.
@@ -116,7 +116,7 @@ impl ClusterState {
             lines.push(Line::new(Paint::Good, format!("{} is back, pid {}", player.name, report.pid)));
         }
 
-        let seen = before.filter(|_| same_process);
+        let seen = if same_process { before } else { None };
         let mut led = seen.as_ref().is_some_and(|seen| seen.role == LEADER);
         for change in news(seen.as_ref(), &report) {
             let leads = change.role == LEADER;

@@ -114,7 +114,9 @@ pub(super) fn welcome(plan: &Plan, scene: &ClusterState, console: Option<&str>, 
     let mut paste = for_each_protocol(plan, |front_end, ensemble| (front_end.title, (front_end.example)(ensemble)));
     paste.push(("status", format!("curl http://{}/status", plan.members[0].addresses[ADMIN])));
     paste.extend(console.map(|link| ("console", link.to_owned())));
-    if let Some((name, pid)) = leader.filter(|_| plan.members.len() > 1) {
+    if let Some((name, pid)) = leader
+        && plan.members.len() > 1
+    {
         paste.push(("failover", format!("kill -9 {pid}    # kills the leader, {name}")));
     }
     text.push('\n');

@@ -47,7 +47,9 @@ pub(crate) fn run(name: &str, ask: &SurveyServers, arguments: &ArgMatches) -> an
     let section = configuration.protocols.of(protocols::named(name)?);
     let mut survey = runtime()?.block_on(ask(arguments, section)).map_err(protocols::with_login_hint)?;
     let lines = compare(name, &text, &configuration, &mut survey);
-    survey.problems.extend(fewer_members(configuration.members.len(), survey.servers).filter(|_| !flags.fewer_members));
+    if !flags.fewer_members {
+        survey.problems.extend(fewer_members(configuration.members.len(), survey.servers));
+    }
 
     let mut report = String::new();
     for (label, texts) in [("", &survey.facts), ("not checked: ", &survey.unchecked), ("problem: ", &survey.problems)] {

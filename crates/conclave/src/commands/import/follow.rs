@@ -71,7 +71,10 @@ impl Target for Destination {
     }
 
     fn check_server_count(&self, old_servers: usize) -> Result<(), String> {
-        fewer_members(self.cluster.members.len(), old_servers).filter(|_| !self.flags.fewer_members).map_or(Ok(()), Err)
+        if self.flags.fewer_members {
+            return Ok(());
+        }
+        fewer_members(self.cluster.members.len(), old_servers).map_or(Ok(()), Err)
     }
 
     fn replaces_data(&self) -> bool {
@@ -102,7 +105,7 @@ async fn delete_earlier_data(name: &str, reached: &ClusterClient, is_confirmed: 
         ));
     }
     if !is_confirmed {
-        terminal::confirm(false)?;
+        terminal::confirm()?;
     }
     load::reset(reached, protocol).await.map_err(Error::msg)
 }

@@ -34,7 +34,7 @@ pub(super) fn run(arguments: &Arguments, run_command: RunCommand) -> anyhow::Res
     let sources = config::load(&arguments.config)?.configuration.sources();
     // A mounted file can be stale, and an edited manifest can have more members than its Job knows.
     let size = u64::from(arguments.pods).max(sources.len() as u64);
-    let record = arguments.record.as_deref().filter(|_| !config::joins_by_environment());
+    let record = if config::joins_by_environment() { None } else { arguments.record.as_deref() };
     let reports = runtime()?.block_on(async {
         let Some(name) = record else { return Ok(ask_until(&sources, ANSWER_TIMEOUT, |reports| !reports.is_empty()).await) };
         let reports = ask_until(&sources, BOOTSTRAP_TIMEOUT, have_quorum).await;

@@ -63,7 +63,7 @@ pub(crate) enum Task {
 fn object_name(text: &str) -> Result<String, &'static str> {
     let is_plain = |letter: u8| letter.is_ascii_lowercase() || letter.is_ascii_digit() || letter == b'-';
     let is_name = (1..=253).contains(&text.len()) && text.bytes().all(is_plain);
-    is_name.then(|| text.to_owned()).ok_or("use 1 to 253 small letters, digits and hyphens")
+    if is_name { Ok(text.to_owned()) } else { Err("use 1 to 253 small letters, digits and hyphens") }
 }
 
 /// Runs another command of the program, given without the word `conclave`.

@@ -128,7 +128,8 @@ fn protocols() -> String {
 /// Asks the ensemble and shows what it answers.
 pub(crate) async fn run(mut arguments: Arguments) -> anyhow::Result<()> {
     if let Task::RecoverMajority { survivor, fence, no_fence, force, yes } = &arguments.task {
-        let choices = recover::Choices { fence: (*fence || *no_fence).then_some(*fence), force: *force, yes: *yes };
+        let fence = if *fence || *no_fence { Some(*fence) } else { None };
+        let choices = recover::Choices { fence, force: *force, yes: *yes };
         return recover::run(arguments.cluster.config(), survivor, choices).await;
     }
 

@@ -112,7 +112,9 @@ fn read_folders(options: &node::Options, config: &Path, others: &[PathBuf]) -> a
     };
 
     let mut own = read(&options.data)?;
-    if let Some(listed) = options.own().filter(|_| own.identity.member == 0) {
+    if own.identity.member == 0
+        && let Some(listed) = options.own()
+    {
         own.identity.member = options.id.0;
         own.identity.name.clone_from(&listed.name);
     }

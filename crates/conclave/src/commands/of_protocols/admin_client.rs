@@ -65,7 +65,7 @@ impl AdminClient for Members {
     }
 
     fn confirm(&self) -> Result<(), CommandError> {
-        terminal::confirm(false).map_err(|error| CommandError::Remote(format!("{error:#}")))
+        terminal::confirm().map_err(|error| CommandError::Remote(format!("{error:#}")))
     }
 
     fn delete_data<'a>(&'a self, protocol: &'a str) -> BoxFuture<'a, Result<(), CommandError>> {

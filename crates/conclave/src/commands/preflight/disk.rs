@@ -116,15 +116,17 @@ fn measure(folder: &Path) -> io::Result<Vec<Duration>> {
 fn judge_syncs(mut syncs: Vec<Duration>, election_min: Duration) -> Option<Finding> {
     syncs.sort_unstable();
     let slow = *syncs.get(syncs.len() * 99 / 100)?;
-    (slow > election_min / 4).then(|| {
-        let message = format!(
-            "1 of 100 syncs takes {} ms, and timing.election_min is {} ms: expect elections. Use a faster disk, or raise \
-             timing.election_min and timing.election_max on all members",
-            slow.as_millis(),
-            election_min.as_millis()
-        );
-        Finding::warning(Check::Sync, message)
-    })
+    if slow <= election_min / 4 {
+        return None;
+    }
+
+    let message = format!(
+        "1 of 100 syncs takes {} ms, and timing.election_min is {} ms: expect elections. Use a faster disk, or raise \
+         timing.election_min and timing.election_max on all members",
+        slow.as_millis(),
+        election_min.as_millis()
+    );
+    Some(Finding::warning(Check::Sync, message))
 }
 
 #[cfg(test)]

@@ -56,13 +56,15 @@ fn judge_size(backup: &Path, bytes: u64, quota: &Quota) -> Option<Finding> {
 }
 
 fn judge_longest(protocol: &str, longest: u64, key: &str, limit: usize) -> Option<Finding> {
-    (longest > limit as u64).then(|| {
-        let message = format!(
-            "the longest value of {protocol} has {longest} bytes with its key, {key} is {limit}: clients could not write it again. \
-             Raise {key}"
-        );
-        Finding::warning(Check::Import, message)
-    })
+    if longest <= limit as u64 {
+        return None;
+    }
+
+    let message = format!(
+        "the longest value of {protocol} has {longest} bytes with its key, {key} is {limit}: clients could not write it again. \
+         Raise {key}"
+    );
+    Some(Finding::warning(Check::Import, message))
 }
 
 #[cfg(test)]

@@ -89,7 +89,9 @@ impl Probe {
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
     let configuration = Arc::new(config::load_to_serve(&arguments.config, arguments.member.as_deref())?.configuration);
     let mut findings = findings(probes(&configuration), &arguments.ignore, WITHIN).await;
-    if let Some(backup) = arguments.import.filter(|_| !arguments.ignore.contains(&Check::Import)) {
+    if let Some(backup) = arguments.import
+        && !arguments.ignore.contains(&Check::Import)
+    {
         // As long as it takes to read the backup.
         findings.extend(import::check(&backup, &configuration));
         findings.sort();

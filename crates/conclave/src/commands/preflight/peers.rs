@@ -64,12 +64,11 @@ async fn examine(configuration: Arc<Configuration>, member: Member) -> Vec<Findi
         Err(problem) => Some(Finding::skipped(Check::Clock, format!("{name} does not tell its time: {problem:#}"))),
     });
     // A member that is behind may not know all members.
-    findings.push(
-        members
-            .ok()
-            .filter(|_| report.can_read)
-            .and_then(|members| judge_membership(&configuration, &members, has_data(&configuration.data_folder()))),
-    );
+    if report.can_read
+        && let Ok(members) = members
+    {
+        findings.push(judge_membership(&configuration, &members, has_data(&configuration.data_folder())));
+    }
     if let Ok(upgrade) = upgrade {
         findings.push(judge_level(NEWEST_VERSION, upgrade.peer_protocol));
     }
@@ -137,13 +136,14 @@ fn judge_distance(name: &str, peer: &str, distance: io::Result<Duration>, heartb
 
 fn judge_clock(name: &str, theirs: u64, own: u64) -> Option<Finding> {
     let (apart, direction) = if own > theirs { (own - theirs, "ahead of") } else { (theirs - own, "behind") };
-    (apart > CLOCKS_APART).then(|| {
-        let apart = time_format::span(apart);
-        let message = format!(
-            "this clock is {apart} {direction} that of {name}: certificates and backups go by it. Set it by NTP"
-        );
-        Finding::warning(Check::Clock, message)
-    })
+    if apart <= CLOCKS_APART {
+        return None;
+    }
+
+    let apart = time_format::span(apart);
+    let message =
+        format!("this clock is {apart} {direction} that of {name}: certificates and backups go by it. Set it by NTP");
+    Some(Finding::warning(Check::Clock, message))
 }
 
 fn judge_membership(configuration: &Configuration, members: &MembersReport, has_data: bool) -> Option<Finding> {
@@ -164,11 +164,13 @@ fn judge_membership(configuration: &Configuration, members: &MembersReport, has_
 }
 
 fn judge_level(own: u16, ensemble: u16) -> Option<Finding> {
-    (own < ensemble).then(|| {
-        let message =
-            format!("this version supports peer protocol {own}, the cluster uses {ensemble}: install a newer version");
-        Finding::error(Check::Level, message)
-    })
+    if own >= ensemble {
+        return None;
+    }
+
+    let message =
+        format!("this version supports peer protocol {own}, the cluster uses {ensemble}: install a newer version");
+    Some(Finding::error(Check::Level, message))
 }
 
 #[cfg(test)]

@@ -59,7 +59,8 @@ pub(super) async fn check(configuration: Arc<Configuration>) -> Vec<Finding> {
                 findings.push(Finding::skipped(Check::Ports, message));
                 continue;
             }
-            findings.push(judge(&place, problem, used.then(|| sockets::listener(address)).flatten()));
+            let listener = if used { sockets::listener(address) } else { None };
+            findings.push(judge(&place, problem, listener));
         }
     }
     findings
@@ -118,14 +119,16 @@ fn judge_range(places: &[ListenAddress], range: &str, reserved: &str) -> Vec<Fin
     };
     let finding = |place: &ListenAddress| {
         let port = port_part(&place.address)?;
-        ((first..=last).contains(&port) && !is_reserved(port)).then(|| {
-            let message = format!(
-                "port {port} ({}) may be taken by an outgoing connection before a start: use a port outside {first} to {last}, or \
-                 add it to the sysctl net.ipv4.ip_local_reserved_ports",
-                place.key
-            );
-            Finding::warning(Check::PortRange, message)
-        })
+        if !(first..=last).contains(&port) || is_reserved(port) {
+            return None;
+        }
+
+        let message = format!(
+            "port {port} ({}) may be taken by an outgoing connection before a start: use a port outside {first} to {last}, or \
+             add it to the sysctl net.ipv4.ip_local_reserved_ports",
+            place.key
+        );
+        Some(Finding::warning(Check::PortRange, message))
     };
     places.iter().filter_map(finding).collect()
 }

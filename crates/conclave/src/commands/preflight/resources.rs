@@ -62,13 +62,15 @@ fn judge_quota(configuration: &Configuration) -> Option<Finding> {
 fn judge_processors(limit: &str) -> Option<Finding> {
     let mut numbers = limit.split_whitespace().map(str::parse::<u64>);
     let (Some(Ok(time)), Some(Ok(period))) = (numbers.next(), numbers.next()) else { return None };
-    (time < period).then(|| {
-        let percent = time * 100 / period;
-        let message = format!(
-            "this process may use {percent} % of one processor (cpu.max): pauses can be longer than a heartbeat. Allow one or more"
-        );
-        Finding::warning(Check::Cpu, message)
-    })
+    if time >= period {
+        return None;
+    }
+
+    let percent = time * 100 / period;
+    let message = format!(
+        "this process may use {percent} % of one processor (cpu.max): pauses can be longer than a heartbeat. Allow one or more"
+    );
+    Some(Finding::warning(Check::Cpu, message))
 }
 
 /// A system also swaps out what no process uses any more, so a little of it says nothing.
@@ -77,25 +79,29 @@ const SWAPPED_BYTES: u64 = 256 << 20;
 fn judge_swap(facts: &str) -> Option<Finding> {
     let used =
         container::meminfo_bytes(facts, "SwapTotal:")?.saturating_sub(container::meminfo_bytes(facts, "SwapFree:")?);
-    (used > SWAPPED_BYTES).then(|| {
-        let used = size(used);
-        let message = format!(
-            "{used} of memory are in swap: pauses can be longer than a heartbeat. Add memory, then run `swapoff -a`"
-        );
-        Finding::warning(Check::Cpu, message)
-    })
+    if used <= SWAPPED_BYTES {
+        return None;
+    }
+
+    let used = size(used);
+    let message = format!(
+        "{used} of memory are in swap: pauses can be longer than a heartbeat. Add memory, then run `swapoff -a`"
+    );
+    Some(Finding::warning(Check::Cpu, message))
 }
 
 fn judge_file_size(limit: u64, limits: &Limits) -> Option<Finding> {
-    (limit < limits.quota_hard_bytes).then(|| {
-        let message = format!(
-            "files may have {} at most, and a snapshot up to quota.hard_bytes = {}: LimitFSIZE=infinity (systemd) or `ulimit -f \
-             unlimited`",
-            size(limit),
-            size(limits.quota_hard_bytes)
-        );
-        Finding::warning(Check::Files, message)
-    })
+    if limit >= limits.quota_hard_bytes {
+        return None;
+    }
+
+    let message = format!(
+        "files may have {} at most, and a snapshot up to quota.hard_bytes = {}: LimitFSIZE=infinity (systemd) or `ulimit -f \
+         unlimited`",
+        size(limit),
+        size(limits.quota_hard_bytes)
+    );
+    Some(Finding::warning(Check::Files, message))
 }
 
 #[cfg(test)]

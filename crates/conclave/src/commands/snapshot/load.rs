@@ -119,12 +119,12 @@ pub(super) async fn run(arguments: &Arguments) -> anyhow::Result<()> {
     let saved = if needs_saving(&parts) { arguments.clear_first.as_deref().map(free_name) } else { None };
     show_plan(&parts, saved.as_deref());
     if !arguments.yes {
-        terminal::confirm(false)?;
+        terminal::confirm()?;
     }
 
     let work = async {
         if let Some(saved) = &saved {
-            let saving = save::run(&arguments.cluster, false, false, saved);
+            let saving = save::run(&arguments.cluster, save::Flags::default(), saved);
             saving.await.context("cannot save the present data, so nothing was changed")?;
         }
         send_all(&reached, &parts, arguments.replace, report.request_bytes).await

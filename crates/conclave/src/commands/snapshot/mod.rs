@@ -65,9 +65,9 @@ enum Task {
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
     match arguments.task {
         Task::Save { cluster, stale, json, file } if pipe::is_named(&file) => {
-            save::to_output(&cluster, stale, json).await
+            save::to_output(&cluster, save::Flags { stale, json }).await
         }
-        Task::Save { cluster, stale, json, file } => save::run(&cluster, stale, json, &file).await,
+        Task::Save { cluster, stale, json, file } => save::run(&cluster, save::Flags { stale, json }, &file).await,
         Task::Verify { file, key } => verify::run(&file, &key),
         Task::Restore { file, config, key, target } => restore::run(&file, &config, &key, &target),
         Task::Load(arguments) => load::run(&arguments).await,

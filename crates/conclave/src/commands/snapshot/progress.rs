@@ -9,22 +9,30 @@ use crate::terminal;
 /// What was shown last.
 #[derive(Default)]
 pub(super) struct ProgressBar {
-    /// Whether the load was committed, and the percentage.
-    shown: Option<(bool, u64)>,
+    shown: Option<Step>,
     /// The cursor of the terminal stands behind a bar.
     is_open: bool,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Step {
+    is_committed: bool,
+    percent: u64,
 }
 
 impl ProgressBar {
     pub(super) fn show(&mut self, progress: Progress) {
         let percent = (progress.done * 100).checked_div(progress.total).unwrap_or(100);
         let is_terminal = std::io::stdout().is_terminal();
-        let now = (progress.is_committed, if is_terminal { percent } else { percent / 10 * 10 });
+        let now = Step {
+            is_committed: progress.is_committed,
+            percent: if is_terminal { percent } else { percent / 10 * 10 },
+        };
         let before = self.shown.replace(now);
         if before == Some(now) {
             return;
         }
-        if progress.is_committed && !matches!(before, Some((true, _))) {
+        if progress.is_committed && before.is_none_or(|before| !before.is_committed) {
             self.end();
             terminal::print_line("committed: the members finish the load, also without this command");
         }

@@ -25,6 +25,13 @@ use crate::terminal;
 /// A member that sends nothing for this long is taken for gone.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
+/// The flags of the command.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Flags {
+    pub(super) stale: bool,
+    pub(super) json: bool,
+}
+
 /// A member, and its status if it told it.
 struct Candidate {
     source: Source,
@@ -55,13 +62,13 @@ struct Saving<'a> {
 
 /// Fetches the backup into a file beside the one that was asked for, checks it, and gives it its name. After a failure or a signal
 /// nothing is left.
-pub(super) async fn run(cluster: &Cluster, stale: bool, json: bool, file: &Path) -> anyhow::Result<()> {
+pub(super) async fn run(cluster: &Cluster, flags: Flags, file: &Path) -> anyhow::Result<()> {
     let unfinished = &unfinished(file)?;
     let shown = unfinished.display().to_string();
     let work = async {
         // A file that cannot be written is no fault of a member.
         let created = create(unfinished).with_context(|| format!("cannot create {shown}"))?;
-        let saved = fetch(cluster, stale, &created, &shown, Some(file)).await?;
+        let saved = fetch(cluster, flags.stale, &created, &shown, Some(file)).await?;
         created.sync_all().with_context(|| format!("cannot sync {shown}"))?;
         finish(unfinished, file).map(|()| saved)
     };
@@ -69,7 +76,7 @@ pub(super) async fn run(cluster: &Cluster, stale: bool, json: bool, file: &Path)
         // The first error is the one to report, and the next run removes what is left.
         let _ = std::fs::remove_file(unfinished);
     })?;
-    terminal::print(&saved.summary(stale, json));
+    terminal::print(&saved.summary(flags));
     Ok(())
 }
 
@@ -87,14 +94,14 @@ pub(super) async fn until_signal<T>(work: impl Future<Output = anyhow::Result<T>
 }
 
 /// Writes the backup to standard output once it is checked, and all text to standard error. Signals need no handler here.
-pub(super) async fn to_output(cluster: &Cluster, stale: bool, json: bool) -> anyhow::Result<()> {
+pub(super) async fn to_output(cluster: &Cluster, flags: Flags) -> anyhow::Result<()> {
     let output = pipe::output()?;
     let folder = std::env::temp_dir();
     let shown = format!("a temporary file in {} (TMPDIR selects the folder)", folder.display());
     let file = pipe::temporary_file(&folder).with_context(|| format!("cannot create {shown}"))?;
-    let saved = fetch(cluster, stale, &file, &shown, None).await?;
+    let saved = fetch(cluster, flags.stale, &file, &shown, None).await?;
     pipe::send(&file, &output).context("cannot write the backup to standard output")?;
-    terminal::print_note(saved.summary(stale, json).trim_end());
+    terminal::print_note(saved.summary(flags).trim_end());
     Ok(())
 }
 
@@ -107,7 +114,7 @@ struct Saved {
 }
 
 impl Saved {
-    fn summary(&self, stale: bool, json: bool) -> String {
+    fn summary(&self, Flags { stale, json }: Flags) -> String {
         let Saved { member, description, warnings, bytes } = self;
         if json {
             let warnings: Vec<&str> = warnings.lines().collect();

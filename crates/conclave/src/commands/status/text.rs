@@ -54,7 +54,7 @@ fn problems(overview: &Overview, style: Style) -> String {
 
 fn verdict(overview: &Overview) -> String {
     let Overview { ensemble, reported_by, term, revision, .. } = overview;
-    let Some(leader) = overview.leader.as_ref().filter(|_| overview.can_commit) else {
+    let Overview { leader: Some(leader), can_commit: true, .. } = overview else {
         return format!(
             "{ensemble}: no quorum for writes in term {term}. The figures are from {reported_by}, at revision {revision}."
         );
@@ -148,7 +148,10 @@ fn problem(open: &OpenProblem, style: Style) -> String {
         let _ = write!(line, ", on {}", members.join(", "));
     }
     let mut advice = problem.advice.clone();
-    if let (Some(protocol), Some(subject)) = (protocol, problem.subjects.first().filter(|_| !problem.lists_causes)) {
+    if !problem.lists_causes
+        && let Some(protocol) = protocol
+        && let Some(subject) = problem.subjects.first()
+    {
         let _ = write!(advice, " See: conclave why {}", shell_word(&format!("{protocol}/{subject}")));
     }
     let paint = if problem.severity == Severity::Critical { Paint::Alarm } else { Paint::Warning };

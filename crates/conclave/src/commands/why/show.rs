@@ -46,7 +46,9 @@ pub(super) fn page(answer: &[String], moments: &[EventGroup], last: usize, style
         let kind = paint_of(entry.kind).map_or_else(|| kind.clone(), |paint| style.paint(paint, &kind));
         // An election log can hold names that clients chose.
         text += &format!("  {time}  {:<width$}  {kind}  {}\n", members(moment), printable(&entry.text));
-        if let Some(conditions) = conditions_in_words(&entry.facts).filter(|_| shows_conditions(entry.kind)) {
+        if shows_conditions(entry.kind)
+            && let Some(conditions) = conditions_in_words(&entry.facts)
+        {
             let indent = " ".repeat("  00:00:00.000  ".len() + width + 2 + kinds + 2);
             text += &format!("{indent}{}\n", style.paint(Paint::Faint, &conditions));
         }

@@ -114,7 +114,9 @@ async fn ask_all(members: Vec<Source>, path: String, credentials: Option<Credent
 
         match next.expect("asking a member does not panic and is not cancelled") {
             (name, Ok(response)) => {
-                deadline = deadline.or_else(|| response.is_current.then(|| Instant::now() + patience));
+                if response.is_current && deadline.is_none() {
+                    deadline = Some(Instant::now() + patience);
+                }
                 missing.remove(&name);
                 responses.push(response);
             }

@@ -50,7 +50,7 @@ impl TimeMarks {
         let mut shares = since_start(admin, member);
         let marks = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         // With fewer marks, the window begins at the start of the member.
-        let oldest = marks.front().filter(|_| marks.len() == ACTIVITY_PERIODS);
+        let oldest = if marks.len() == ACTIVITY_PERIODS { marks.front() } else { None };
         for (id, share) in &mut shares {
             if let Some(before) = oldest.and_then(|oldest| oldest.get(id)) {
                 share.busy_microseconds = share.busy_microseconds.saturating_sub(before.busy_microseconds);

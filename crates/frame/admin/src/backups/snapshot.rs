@@ -59,10 +59,7 @@ impl Admin {
             return Err(format!("too many concurrent backups (limit {READERS}): retry later, or use another member"));
         };
 
-        let view = match stale {
-            true => handle.caught_up().await.map(|()| handle.view()),
-            false => handle.confirmed_view().await,
-        };
+        let view = if stale { handle.caught_up().await.map(|()| handle.view()) } else { handle.confirmed_view().await };
         let view = view.map_err(|unconfirmed| format!("no backup: {unconfirmed}"))?;
         let revision = view.revision();
 

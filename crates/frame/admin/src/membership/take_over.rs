@@ -51,10 +51,13 @@ impl Cluster {
     /// The cluster around the member `own`. `None` before its first leader has chosen the ID.
     #[must_use]
     pub fn of(members: &Members, own: &str) -> Option<Cluster> {
+        if members.ensemble_id == 0 {
+            return None;
+        }
+
         let others = members.list.iter().map(|entry| &entry.address).filter(|member| member.name != own);
         let admins = others.filter_map(|member| Some((member.name.clone(), member.client.get(ADMIN)?.clone())));
-        (members.ensemble_id != 0)
-            .then(|| Cluster { ensemble_id: format!("{:016x}", members.ensemble_id), members: admins.collect() })
+        Some(Cluster { ensemble_id: format!("{:016x}", members.ensemble_id), members: admins.collect() })
     }
 }
 
@@ -126,17 +129,19 @@ pub fn note_replaced(data: &Path, newest: Replaced) -> anyhow::Result<()> {
     list.push(newest);
     let path = data.join(REPLACES_FILE);
     let kept = &list[list.len().saturating_sub(REPLACED_MAX)..];
-    write(&path, &kept, true).with_context(|| format!("cannot write {}", path.display()))
+    write(&path, &kept, Durability::Synced).with_context(|| format!("cannot write {}", path.display()))
 }
 
 /// The error for a member with this data folder, if it is fenced.
 #[must_use]
 pub fn fenced(data: &Path) -> Option<String> {
     let path = data.join(FENCED_FILE);
-    path.exists().then(|| {
-        let survivor = read::<String>(&path).ok().flatten();
-        fenced_by(survivor.as_deref().unwrap_or("another member"), data)
-    })
+    if !path.exists() {
+        return None;
+    }
+
+    let survivor = read::<String>(&path).ok().flatten();
+    Some(fenced_by(survivor.as_deref().unwrap_or("another member"), data))
 }
 
 fn fenced_by(survivor: &str, data: &Path) -> String {
@@ -168,14 +173,21 @@ fn read<T: DeserializeOwned>(path: &Path) -> io::Result<Option<T>> {
     }
 }
 
+/// Whether a written file must survive a loss of power.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Durability {
+    Synced,
+    Unsynced,
+}
+
 /// Root may write for the member: it follows no link, and leaves the file readable.
-fn write(path: &Path, value: &impl Serialize, is_durable: bool) -> io::Result<()> {
+fn write(path: &Path, value: &impl Serialize, durability: Durability) -> io::Result<()> {
     let unfinished = path.with_extension("new");
     remove(&unfinished)?;
     let mut file = File::create_new(&unfinished)?;
     file.set_permissions(Permissions::from_mode(0o644))?;
     file.write_all(&serde_json::to_vec(value)?)?;
-    if !is_durable {
+    if durability == Durability::Unsynced {
         return fs::rename(unfinished, path);
     }
     file.sync_all()?;
@@ -206,7 +218,7 @@ pub async fn until_fenced(admin: Arc<Admin>) -> String {
     };
     let error = fenced_by(&survivor, &admin.host.options.data);
     // The member stops also if its disk hangs.
-    let written = in_folder(&admin, move |data| write(&data.join(FENCED_FILE), &survivor, true));
+    let written = in_folder(&admin, move |data| write(&data.join(FENCED_FILE), &survivor, Durability::Synced));
     if !matches!(tokio::time::timeout(SPLIT_BRAIN_INTERVAL, written).await, Ok(Ok(()))) {
         warn!("cannot write the file `{FENCED_FILE}` into the data folder: disable this member's service");
     }
@@ -231,7 +243,7 @@ async fn look_for_survivor(admin: &Arc<Admin>, member: &Handle, list: &[Replaced
         if let Some(current) = current.filter(|current| known.as_ref() != Some(current)) {
             known = Some(current.clone());
             // Without the file, a restarted member is fenced only after an election.
-            let _ = in_folder(admin, move |data| write(&cluster_file(data), &current, false)).await;
+            let _ = in_folder(admin, move |data| write(&cluster_file(data), &current, Durability::Unsynced)).await;
         }
 
         if let Some(own) = &known {
@@ -337,7 +349,7 @@ mod tests {
         assert_eq!(fences(&list, &cluster(99)), ["1", "2"]);
         assert_eq!(fences(&list, &cluster(2)), ["1"]);
         fs::create_dir(folder.path().join(PEERS_FOLDER)).unwrap();
-        write(&cluster_file(folder.path()), &cluster(2), false).unwrap();
+        write(&cluster_file(folder.path()), &cluster(2), Durability::Unsynced).unwrap();
         assert_eq!(replaced_others(folder.path()).unwrap(), [1, 4, 5, 6, 7, 8, 3].map(cluster));
     }
 

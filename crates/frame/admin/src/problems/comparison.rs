@@ -13,7 +13,7 @@ use frontend::view::Problem;
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
 
-use super::zones::{quorum_in_one_zone, zone_of};
+use super::zones::{Placement, quorum_in_one_zone, zone_of};
 use crate::cluster::source::{Source, check_identity, of_report};
 use crate::{Admin, Report};
 
@@ -25,7 +25,10 @@ type Groups<'a> = BTreeMap<&'a str, BTreeMap<&'a str, BTreeSet<&'a str>>>;
 
 /// The problems between the members that `current` lists. `reports` are those of all members that answer.
 pub(crate) fn problems(current: &Report, reports: &[&Report]) -> Vec<Problem> {
-    let zones = current.members.iter().map(|member| (zone_of(&member.name, reports).map(String::as_str), member.voter));
+    let zones = current
+        .members
+        .iter()
+        .map(|member| Placement { zone: zone_of(&member.name, reports).map(String::as_str), is_voter: member.voter });
     let mut problems =
         vec![unreachable(current, reports), broken_links(reports), files_differ(reports), settings_differ(reports)];
     problems.extend(quorum_in_one_zone(&zones.collect::<Vec<_>>()));

@@ -14,14 +14,20 @@ pub(crate) fn zone_of<'a>(name: &str, reports: &[&'a Report]) -> Option<&'a Stri
     own.chain(reports).find_map(|report| report.host.as_ref()?.zones.get(name))
 }
 
-/// The zones whose loss takes the quorum. Each member comes with its zone, and with whether it votes.
-pub(crate) fn quorum_in_one_zone(members: &[(Option<&str>, bool)]) -> Option<Problem> {
+/// A member's zone, and whether it votes.
+pub(crate) struct Placement<'a> {
+    pub(crate) zone: Option<&'a str>,
+    pub(crate) is_voter: bool,
+}
+
+/// The zones whose loss takes the quorum.
+pub(crate) fn quorum_in_one_zone(members: &[Placement<'_>]) -> Option<Problem> {
     let mut voters_by_zone = BTreeMap::new();
-    for zone in members.iter().filter(|(_, votes)| *votes).filter_map(|(zone, _)| *zone) {
+    for zone in members.iter().filter(|member| member.is_voter).filter_map(|member| member.zone) {
         *voters_by_zone.entry(zone).or_insert(0) += 1;
     }
-    let named: BTreeSet<&str> = members.iter().filter_map(|(zone, _)| *zone).collect();
-    let voters = members.iter().filter(|(_, votes)| *votes).count();
+    let named: BTreeSet<&str> = members.iter().filter_map(|member| member.zone).collect();
+    let voters = members.iter().filter(|member| member.is_voter).count();
     let quorum = voters / 2 + 1;
     let advice =
         "Spread the voters over three zones. With two zones, keep a learner in the second one for a take-over.";
@@ -41,7 +47,10 @@ mod tests {
     /// Each letter is a member in that zone. Capitals are learners, and `-` is a voter without a zone.
     fn subjects(layout: &str) -> Vec<String> {
         let zones = layout.to_lowercase();
-        let member = |(at, letter): (usize, char)| ((letter != '-').then(|| &zones[at..=at]), !letter.is_uppercase());
+        let member = |(at, letter): (usize, char)| Placement {
+            zone: (letter != '-').then(|| &zones[at..=at]),
+            is_voter: !letter.is_uppercase(),
+        };
         let members: Vec<_> = layout.char_indices().map(member).collect();
         quorum_in_one_zone(&members).map(|problem| problem.subjects).unwrap_or_default()
     }

@@ -91,7 +91,8 @@ impl PendingSummary {
     pub(crate) async fn until(mut self, deadline: Instant) -> Option<Summary> {
         match timeout_at(deadline, self.result.wait_for(Option::is_some)).await {
             Ok(result) => result.ok().and_then(|finished| summary_of(finished.as_ref())),
-            Err(_) => self.previous.filter(|_| self.started.elapsed() < STAND_IN_TIMEOUT),
+            Err(_) if self.started.elapsed() < STAND_IN_TIMEOUT => self.previous,
+            Err(_) => None,
         }
     }
 }

@@ -121,11 +121,15 @@ impl ViewReport {
         let status = member.status();
         let mut problems = member_problems(&admin.report_of(member));
         problems.extend(mixed_versions(&status));
-        problems.extend((!has_caught_up && status.loss.is_none() && status.term > 0).then(not_caught_up));
+        if !has_caught_up && status.loss.is_none() && status.term > 0 {
+            problems.push(not_caught_up());
+        }
 
         // The last snapshot may lack the users that switch a login on.
-        let ports =
-            admin.access.ports.as_ref().filter(|_| has_caught_up).map(|list| list(&member.view())).unwrap_or_default();
+        let ports = match &admin.access.ports {
+            Some(list) if has_caught_up => list(&member.view()),
+            _ => Vec::new(),
+        };
         let of_access =
             [open_beside_guarded(&ports), wide_access(&ports), audit::problem(), credentials::files_without_users()];
         problems

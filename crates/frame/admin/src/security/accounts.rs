@@ -20,7 +20,14 @@ pub struct AccountFiles {
 
 /// The content of these files, the strongest role first.
 #[derive(Debug, Default)]
-pub struct Accounts(Vec<(Role, UserFile, PathBuf)>);
+pub struct Accounts(Vec<AccountFile>);
+
+#[derive(Debug)]
+struct AccountFile {
+    role: Role,
+    users: UserFile,
+    path: PathBuf,
+}
 
 /// The answer of `/accounts`. It has no password and no hash of one, which would let its reader guess offline.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -64,7 +71,11 @@ impl AccountFiles {
         ];
         let read = files.into_iter().filter_map(|(role, key, file)| {
             let path = base.join(file.as_ref()?);
-            Some(UserFile::read(key, &path).map(|users| (role, users, std::path::absolute(&path).unwrap_or(path))))
+            Some(UserFile::read(key, &path).map(|users| AccountFile {
+                role,
+                users,
+                path: std::path::absolute(&path).unwrap_or(path),
+            }))
         });
         read.collect::<Result<_, _>>().map(Accounts)
     }
@@ -86,20 +97,20 @@ impl Accounts {
     /// The account with this name and password.
     #[must_use]
     pub fn find(&self, name: &str, password: &str) -> Option<Account> {
-        let (role, ..) = self.0.iter().find(|(_, users, _)| users.accepts(name, password))?;
-        Some(Account { name: name.to_owned(), role: *role, password: password.to_owned() })
+        let file = self.0.iter().find(|file| file.users.accepts(name, password))?;
+        Some(Account { name: name.to_owned(), role: file.role, password: password.to_owned() })
     }
 
     /// The name, if a file has it.
     #[must_use]
     pub fn known<'a>(&self, name: &'a str) -> Option<&'a str> {
-        self.0.iter().any(|(_, users, _)| users.get().contains_key(name)).then_some(name)
+        self.0.iter().any(|file| file.users.get().contains_key(name)).then_some(name)
     }
 
     /// The names in the files of this member.
     #[must_use]
     pub fn report(&self, member: &str) -> AccountsReport {
-        let files = self.0.iter().map(|(role, users, path)| AccountFileReport {
+        let files = self.0.iter().map(|AccountFile { role, users, path }| AccountFileReport {
             role: role.name().to_owned(),
             path: path.display().to_string(),
             users: users.get().iter().map(|(name, passwords)| (name.clone(), passwords.len())).collect(),
@@ -119,7 +130,7 @@ impl Accounts {
     /// A checksum of the passwords of each account.
     pub(crate) fn password_checksums(&self) -> BTreeMap<String, String> {
         let mut checksums = BTreeMap::new();
-        for (role, users, _) in &self.0 {
+        for AccountFile { role, users, .. } in &self.0 {
             for (name, passwords) in &*users.get() {
                 let mut sorted = passwords.clone();
                 sorted.sort();

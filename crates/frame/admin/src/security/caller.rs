@@ -68,7 +68,10 @@ impl Admin {
     pub(crate) async fn authenticate(&self, origin: &Origin, headers: &HeaderMap) -> Result<Caller, Response> {
         let caller = self.caller(origin, headers);
         let accounts = &self.access.accounts;
-        let Some((name, password)) = basic_credentials(headers).filter(|_| accounts.exist()) else { return Ok(caller) };
+        if !accounts.exist() {
+            return Ok(caller);
+        }
+        let Some((name, password)) = basic_credentials(headers) else { return Ok(caller) };
 
         if self.access.acceptor.is_some() && !origin.is_encrypted && !origin.is_local {
             caller
@@ -99,7 +102,11 @@ impl Admin {
 
 fn basic_credentials(headers: &HeaderMap) -> Option<(String, String)> {
     let (scheme, encoded) = headers.get(AUTHORIZATION)?.to_str().ok()?.split_once(' ')?;
+    if !scheme.eq_ignore_ascii_case("basic") {
+        return None;
+    }
+
     let text = String::from_utf8(STANDARD.decode(encoded.trim()).ok()?).ok()?;
-    let (name, password) = text.split_once(':').filter(|_| scheme.eq_ignore_ascii_case("basic"))?;
+    let (name, password) = text.split_once(':')?;
     Some((name.to_owned(), password.to_owned()))
 }

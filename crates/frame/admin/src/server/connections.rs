@@ -121,8 +121,11 @@ impl Server {
 
         let is_encrypted = matches!(wire, MaybeTls::Encrypted(_));
         // The handshake has checked the certificate. Only the acceptor for accounts takes a client without one.
-        let name = wire.peer().map(|peer| peer.common_name.unwrap_or_default());
-        let certificate = name.or_else(|| (is_encrypted && self.admin.access.acceptor.is_none()).then(String::new));
+        let certificate = match wire.peer() {
+            Some(peer) => Some(peer.common_name.unwrap_or_default()),
+            None if is_encrypted && self.admin.access.acceptor.is_none() => Some(String::new()),
+            None => None,
+        };
         let origin = &Origin { address, certificate, is_encrypted, is_local, has_logged_in: false.into() };
 
         let service = hyper::service::service_fn(|request: Request<Incoming>| async move {
@@ -194,10 +197,10 @@ impl Server {
         }
 
         let read = async {
-            let charge = match member.filter(|_| bytes > UNCHARGED_BYTES) {
+            let charge = match member {
                 // The pieces, and their copy in one buffer.
-                Some(member) => Some(member.share().reserve(2 * bytes).await),
-                None => None,
+                Some(member) if bytes > UNCHARGED_BYTES => Some(member.share().reserve(2 * bytes).await),
+                _ => None,
             };
             (charge, Limited::new(&mut body, limit).collect().await.map(Collected::to_bytes))
         };
@@ -206,7 +209,12 @@ impl Server {
                 format!("request body not received within limits.first_byte_timeout = {:?}\n", self.admin.timeout);
             return (StatusCode::REQUEST_TIMEOUT, why).into_response();
         };
-        let _charge = charge.filter(|_| read.is_ok());
+        let _charge = if read.is_ok() {
+            charge
+        } else {
+            drop(charge);
+            None
+        };
 
         if read.is_err() && mount.is_some() && limit > UNCHARGED_BYTES {
             // A browser shows no answer if the connection closes during its upload.
@@ -232,7 +240,10 @@ impl Server {
             return response.map(|body| Body::new(body.map_frame(touch)));
         };
         let bytes = usize::try_from(bytes).unwrap_or(usize::MAX);
-        let Some(member) = self.admin.handle.get().filter(|_| bytes > UNCHARGED_BYTES) else { return response };
+        if bytes <= UNCHARGED_BYTES {
+            return response;
+        }
+        let Some(member) = self.admin.handle.get() else { return response };
         let charge = match member.share().try_reserve(bytes) {
             Ok(charge) => charge,
             Err(reason) => return (StatusCode::SERVICE_UNAVAILABLE, format!("{reason}\n")).into_response(),

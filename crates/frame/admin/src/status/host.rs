@@ -165,7 +165,7 @@ impl Host {
     fn report(&self, now: &Reading) -> HostReport {
         let measured = self.measured();
         let start = Reading::default();
-        let before = measured.readings.front().filter(|_| measured.readings.len() == READINGS).unwrap_or(&start);
+        let before = if measured.readings.len() == READINGS { &measured.readings[0] } else { &start };
         let median = |(name, all): (&String, &Histogram)| {
             let recent = before.round_trips.get(name).map_or(*all, |before| all.since(before));
             Some((name.clone(), recent.percentile_microseconds(50)?))
@@ -197,7 +197,9 @@ impl Host {
         let disk = folders.find_map(|folder| rustix::fs::statvfs(folder).ok());
         let short_bytes = self.options.short_memory_bytes.unwrap_or(u64::MAX);
         let memory_shortage = crate::status::container::shortage(self.options.memory_bytes, short_bytes);
-        if let Some(shortage) = memory_shortage.as_ref().filter(|_| self.measured().files.memory_shortage.is_none()) {
+        if let Some(shortage) = &memory_shortage
+            && self.measured().files.memory_shortage.is_none()
+        {
             tracing::warn!("{shortage}");
         }
 

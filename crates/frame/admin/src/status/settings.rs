@@ -33,6 +33,8 @@ pub(crate) async fn show(
     State(shared): State<Arc<Shared>>,
     Extension(role): Extension<Role>,
 ) -> Json<BTreeMap<String, String>> {
-    let settings = shared.admin.host.options.settings.as_ref().filter(|_| role >= Role::Reader);
-    Json(settings.map(|settings| settings.in_force()).unwrap_or_default())
+    match &shared.admin.host.options.settings {
+        Some(settings) if role >= Role::Reader => Json(settings.in_force()),
+        _ => Json(BTreeMap::new()),
+    }
 }

@@ -33,12 +33,14 @@ impl StopState {
 }
 
 pub(crate) fn problem(report: &Report) -> Option<Problem> {
-    (report.stop == Some(Stop::Waiting)).then(|| {
-        let advice = format!(
-            "{} was asked to stop, and waits because no voter may fail. Bring the missing member back, or stop all members. \
-             After a rollback, delete the pod that is not ready.",
-            report.name
-        );
-        Problem::warning("stop_waits", "members that wait to stop", &advice).with_count(1).local()
-    })
+    if report.stop != Some(Stop::Waiting) {
+        return None;
+    }
+
+    let advice = format!(
+        "{} was asked to stop, and waits because no voter may fail. Bring the missing member back, or stop all members. \
+         After a rollback, delete the pod that is not ready.",
+        report.name
+    );
+    Some(Problem::warning("stop_waits", "members that wait to stop", &advice).with_count(1).local())
 }

@@ -60,7 +60,9 @@ impl Holder {
     pub(super) fn add_host(&mut self, host: &str) -> bool {
         let host = host.trim_matches(['[', ']']).trim_end_matches('.').to_owned();
         let is_new = !self.hosts.contains(&host);
-        self.hosts.extend(is_new.then_some(host));
+        if is_new {
+            self.hosts.push(host);
+        }
         is_new
     }
 

@@ -92,7 +92,9 @@ impl Folder {
 
     /// Keeps the content in [`REPLACED`], unless this run has created the file.
     pub(super) fn remove(&mut self, file: &str) {
-        if let Some(text) = self.files.remove(file).filter(|_| self.saved.contains_key(file)) {
+        if let Some(text) = self.files.remove(file)
+            && self.saved.contains_key(file)
+        {
             self.files.insert(format!("{REPLACED}/{file}.{}", tls::fingerprint(text.as_bytes())), text);
         }
     }
@@ -175,7 +177,7 @@ fn create_folder(path: &Path) -> io::Result<()> {
 /// The path itself if it is a file, and nothing if it is missing.
 fn files_below(path: &Path) -> io::Result<Vec<PathBuf>> {
     if !path.is_dir() {
-        return Ok(Vec::from_iter(path.is_file().then(|| path.to_owned())));
+        return Ok(if path.is_file() { vec![path.to_owned()] } else { Vec::new() });
     }
     let mut found = Vec::new();
     for entry in fs::read_dir(path)? {

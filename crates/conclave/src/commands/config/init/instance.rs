@@ -24,9 +24,10 @@ pub(super) struct Instance {
 pub(super) fn parse_name(text: &str) -> Result<String, String> {
     let is_plain = text.chars().all(|one| one.is_ascii_alphanumeric() || "-_".contains(one));
     let is_valid = is_plain && text.starts_with(char::is_alphanumeric) && text.len() <= 64;
-    is_valid
-        .then(|| text.to_owned())
-        .ok_or_else(|| "use up to 64 letters, digits, - and _, and begin with a letter or digit".to_owned())
+    if !is_valid {
+        return Err("use up to 64 letters, digits, - and _, and begin with a letter or digit".to_owned());
+    }
+    Ok(text.to_owned())
 }
 
 impl Instance {
@@ -61,7 +62,9 @@ impl Instance {
         let offset = self.offset();
         let usual = numbers(ports(), 0)?;
         for (number, name) in numbers(served.iter().copied(), offset)? {
-            if let Some(other) = usual.get(&number).filter(|_| offset > 0) {
+            if offset > 0
+                && let Some(other) = usual.get(&number)
+            {
                 bail!(
                     "--port-offset {offset} moves the port {name} to {number}, the usual port {other}: choose another offset"
                 );

@@ -110,7 +110,9 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
     scripts::write(&mut folder, &instance, if is_first { &[] } else { &protocols })?;
 
     let mut warnings = members::warnings(&folder)?;
-    warnings.extend(instance.warning().filter(|_| is_first));
+    if is_first {
+        warnings.extend(instance.warning());
+    }
     folder.save()?;
     for warning in warnings {
         terminal::print_line(&format!("warning: {warning}"));

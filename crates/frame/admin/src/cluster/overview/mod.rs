@@ -286,7 +286,9 @@ fn problems(current: &Report, ranked: &[(&Report, &Answer)], outsiders: &[&Repor
         open.add(None, &report.name, &view.problems, is_current);
         for protocol in &view.protocols {
             let is_first = has_summary(protocol) && !summarised.contains(&&protocol.name);
-            summarised.extend(is_first.then_some(&protocol.name));
+            if is_first {
+                summarised.push(&protocol.name);
+            }
             open.add(Some(&protocol.name), &report.name, &protocol.summary.problems, is_first);
         }
     }
@@ -315,7 +317,7 @@ impl OpenProblems {
     /// Adds up local problems. Takes the others only from a member that `is_current`.
     fn add(&mut self, protocol: Option<&str>, member: &str, problems: &[Problem], is_current: bool) {
         for problem in problems.iter().filter(|problem| problem.is_local || is_current) {
-            let members = Vec::from_iter(problem.is_local.then(|| member.to_owned()));
+            let members = if problem.is_local { vec![member.to_owned()] } else { Vec::new() };
             let is_same = |open: &&mut OpenProblem| {
                 open.protocol.as_deref() == protocol
                     && open.problem.kind == problem.kind

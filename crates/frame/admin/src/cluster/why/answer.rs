@@ -194,8 +194,12 @@ fn leadership<'a>(diaries: &'a [MemberDiary], entries: &'a [DiaryEntry]) -> Vec<
     };
 
     let mut all = vec![first];
-    all.extend((!last.facts.yes.is_empty()).then_some(Statement::Votes(&last.facts)));
-    all.extend((!conditions(&last.facts).is_empty()).then_some(Statement::Conditions(&last.facts)));
+    if !last.facts.yes.is_empty() {
+        all.push(Statement::Votes(&last.facts));
+    }
+    if !conditions(&last.facts).is_empty() {
+        all.push(Statement::Conditions(&last.facts));
+    }
     let deposed = before.filter(|before| before.name != known.name);
     all.extend(deposed.and_then(|before| end_of_leadership(before, Some(last), entries)));
     all

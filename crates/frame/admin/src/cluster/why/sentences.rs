@@ -123,7 +123,7 @@ pub fn conditions_in_words(facts: &Facts) -> Option<String> {
         }
     };
     let parts: Vec<String> = conditions(facts).into_iter().map(told).collect();
-    (!parts.is_empty()).then(|| parts.join("; "))
+    if parts.is_empty() { None } else { Some(parts.join("; ")) }
 }
 
 fn milliseconds(microseconds: u64) -> String {

@@ -118,7 +118,7 @@ pub struct Preview {
 impl Preview {
     fn of(members: &Members, order: Order, status: &Report, learner_limit: usize) -> Result<Preview, Failed> {
         let request = Request::of(members, order)?;
-        let leader = status.leader.as_deref().filter(|_| status.can_read);
+        let leader = if status.can_read { status.leader.as_deref() } else { None };
         let leader = leader.ok_or(Failure::NotApplied(Reason::NoLeader))?;
 
         let is_leader = |id: NodeId| members.get(id).is_some_and(|entry| entry.address.name == leader);
@@ -131,7 +131,7 @@ impl Preview {
                     let is_meant = to.map_or(!is_leader(id), |to| to == id);
                     is_meant && entry.voter && progress(id) != Some(Progress::Disconnected)
                 };
-                let refusal = (!members.list.iter().any(may_lead)).then_some(Refused::NoSuccessor(to));
+                let refusal = if members.list.iter().any(may_lead) { None } else { Some(Refused::NoSuccessor(to)) };
                 (before.clone(), !to.is_some_and(is_leader), refusal)
             }
             Request::Change(change) => {
@@ -142,7 +142,8 @@ impl Preview {
                     MembershipChange::Promote { id } if !progress(id).is_some_and(Progress::has_caught_up) => {
                         Some(Refused::NotCaughtUp(id))
                     }
-                    _ => (healthy < needed).then_some(Refused::WouldLoseQuorum { healthy, needed }),
+                    _ if healthy < needed => Some(Refused::WouldLoseQuorum { healthy, needed }),
+                    _ => None,
                 };
 
                 let changes_leader = matches!(change, MembershipChange::Remove { id } if is_leader(id));
