@@ -123,7 +123,7 @@ pub(crate) static SUITES: &[Suite] = &[
     Suite::new(Ci, "generated-code", Tests(&["crates/testing/protobuf/"])).builds(&[Protobuf]),
     Suite::new(Ci, "site", Command("manual")).programs(&["micromamba", "npm"]),
     Suite::new(Ci, "openssl", Tests(&["crates/base/tls/tests/openssl/"])).builds(&[Openssl]).tools(&[Utilities]),
-    Suite::new(Ci, "s3-unit", Tests(&["crates/frame/backup-store/", "crates/conclave/src/backup_place/"]))
+    Suite::new(Ci, "s3-unit", Tests(&["crates/frame/backup-store/", "crates/conclave/src/config/backup_place/"]))
         .builds(&[Full]),
     Suite::new(
         Ci,
@@ -197,9 +197,10 @@ pub(crate) static SUITES: &[Suite] = &[
         "crates/frame/frontend/src/migration/live/",
         "crates/protocols/etcd/src/migration/",
         "crates/protocols/zookeeper/src/migration/",
-        "crates/conclave/src/deferred_start.rs",
-        "crates/conclave/src/live_import.rs",
-        "crates/conclave/src/migration.rs",
+        "crates/conclave/src/server/deferred_start.rs",
+        "crates/conclave/src/commands/import/",
+        "crates/conclave/src/commands/export.rs",
+        "crates/conclave/src/commands/common/cluster_client.rs",
         "crates/testing/e2e/tests/cluster/etcd_data.rs",
         STORAGE_TESTS,
     ]),
@@ -214,7 +215,8 @@ pub(crate) static SUITES: &[Suite] = &[
             "crates/protocols/rocketmq/",
             "crates/protocols/sentinel/src/translate/",
             "crates/protocols/zookeeper/src/migration/",
-            "crates/conclave/src/live_import.rs",
+            "crates/conclave/src/commands/import/",
+            "crates/conclave/src/commands/common/cluster_client.rs",
         ]),
     clients(
         Changed,
@@ -229,9 +231,11 @@ pub(crate) static SUITES: &[Suite] = &[
     .paths(&[
         "crates/core/backup/",
         "crates/frame/backup-store/",
-        "crates/conclave/src/backup_place.rs",
-        "crates/conclave/src/restore.rs",
-        "crates/conclave/src/snapshot",
+        "crates/conclave/src/config/backup_place.rs",
+        "crates/conclave/src/commands/restore.rs",
+        "crates/conclave/src/commands/snapshot/",
+        "crates/conclave/src/commands/common/backup_file/",
+        "crates/conclave/src/commands/common/output_file.rs",
         STORAGE_TESTS,
     ]),
     clients(Changed, "tutorials", &["crates/testing/e2e/tests/cluster/tutorials/java/"])
@@ -256,7 +260,10 @@ pub(crate) static SUITES: &[Suite] = &[
     clients(Changed, "helm", &["crates/testing/e2e/tests/cluster/chart/"]).tools(&[Helm]).paths(&[
         "packaging/helm/",
         "packaging/kubernetes.yaml",
-        "crates/conclave/src/kubernetes/",
+        "crates/conclave/src/commands/kubernetes/",
+        "crates/conclave/src/commands/config/",
+        "crates/conclave/src/server/keep_quorum.rs",
+        "crates/conclave/src/server/peer_status.rs",
         "crates/conclave/src/config/",
     ]),
     Suite::new(
