@@ -7,7 +7,7 @@ use frontend::FrontEnd;
 use super::deferred_start;
 use super::open_files::OpenFiles;
 use super::scopes::Scopes;
-use crate::config::{self, Configuration};
+use crate::config::{self, Configuration, Keyed as _};
 use crate::protocols::{FRONT_ENDS, protocol_id};
 
 pub(super) fn admin_options(
@@ -51,6 +51,7 @@ pub(super) fn admin_options(
             let OpenFiles { open, limit } = OpenFiles::now();
             (open, limit)
         },
+        is_key: |name| Configuration::find(name).is_some(),
         host: host_options(configuration, stop),
     }
 }
@@ -86,7 +87,6 @@ mod tests {
 
     #[test]
     fn the_certificates_of_outgoing_connections_are_watched_too() {
-        use config::Keyed as _;
         let expected = [
             ("backup.s3_authorities", true),
             ("eureka.peer_tls_certificate", false),

@@ -83,6 +83,8 @@ pub const ADMIN: &str = "admin";
 /// The name of the port for the other members, in the same places.
 pub const PEER: &str = "peer";
 /// The start of each sentence of `/PROTOCOL/why` that only the asked member knows. `conclave why` gathers those of all members.
+///
+/// Members of all versions mark such sentences only by these words, so they must not change.
 pub const LOCAL_SENTENCE: &str = "On member ";
 
 /// The settings of an admin address.
@@ -111,6 +113,8 @@ pub struct Options {
     pub connection_limit: usize,
     /// Counts the open files of the process, and gives their limit second.
     pub open_files: fn() -> (u64, u64),
+    /// Whether a name is a key of the configuration.
+    pub is_key: fn(&str) -> bool,
     /// The data folder, the certificates and the configured members.
     pub host: HostOptions,
 }
@@ -148,6 +152,7 @@ pub struct Admin {
     import_scope: Arc<Scope>,
     connection_limit: usize,
     open_files: fn() -> (u64, u64),
+    is_key: fn(&str) -> bool,
     host: Host,
     /// Empty until the member has recovered its log and is running.
     handle: OnceLock<Handle>,
@@ -180,6 +185,7 @@ impl Admin {
             import_scope: options.import_scope,
             connection_limit: options.connection_limit,
             open_files: options.open_files,
+            is_key: options.is_key,
             host: Host::new(options.host),
             handle: OnceLock::new(),
             connections: Slots::new(ADMIN, FileBudget::of_process().admin),

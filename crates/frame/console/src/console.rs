@@ -95,6 +95,7 @@ impl Console {
             import_scope: scope(),
             connection_limit: 16,
             open_files: || (0, 1024),
+            is_key: |_| true,
             host: admin::HostOptions::default(),
         });
         Arc::new(Console::new(Arc::new(admin), settings, RUNNING.subscribe()).unwrap())

@@ -67,7 +67,7 @@ pub(crate) fn run(name: &str, ask: &SurveyServers, arguments: &ArgMatches) -> an
     terminal::print(&report);
 
     ensure!(survey.problems.is_empty(), "{file} does not fit the old servers: change it, and check again");
-    let warnings = survey.facts.iter().filter(|fact| fact.starts_with("warning: ")).count();
+    let warnings = survey.warnings;
     let unchecked = survey.unchecked.len();
     ensure!(
         unchecked == 0 || flags.accept_unchecked,

@@ -15,14 +15,19 @@ pub(crate) fn all(member: &Handle, protocol: &ProtocolOptions) -> Vec<LimitRefus
 }
 
 /// One warning for each limit with a refusal in the last hour.
-pub(crate) fn problems(member: &Handle, protocol: &ProtocolOptions) -> Vec<Problem> {
+pub(crate) fn problems(member: &Handle, protocol: &ProtocolOptions, is_key: fn(&str) -> bool) -> Vec<Problem> {
     let now = Instant::now();
     let remedy = protocol.scope.connections.remedy();
-    all(member, protocol).iter().filter_map(|refusal| problem(refusal, remedy, now)).collect()
+    all(member, protocol).iter().filter_map(|refusal| problem(refusal, remedy, is_key, now)).collect()
 }
 
 /// Clients stand only in the subjects, which a monitor does not get.
-fn problem(refusal: &LimitRefusal, connections_remedy: &str, now: Instant) -> Option<Problem> {
+fn problem(
+    refusal: &LimitRefusal,
+    connections_remedy: &str,
+    is_key: fn(&str) -> bool,
+    now: Instant,
+) -> Option<Problem> {
     if !refusal.is_recent(now) {
         return None;
     }
@@ -32,8 +37,8 @@ fn problem(refusal: &LimitRefusal, connections_remedy: &str, now: Instant) -> Op
         connection_budget::KEY => connections_remedy.to_owned(),
         // The problem of the full quota has the remedy, which depends on limits.memory_bytes.
         "quota.hard_bytes" => "Make room in the quota".to_owned(),
-        _ if limit.contains(' ') => "Change the client".to_owned(),
-        _ => format!("Raise {limit} on all members, or change the client"),
+        _ if is_key(limit) => format!("Raise {limit} on all members, or change the client"),
+        _ => "Change the client".to_owned(),
     };
     let advice = format!("{step}. Clients may hide the error. The warning ends an hour after the last refusal.");
 
@@ -59,15 +64,16 @@ mod tests {
     #[test]
     fn a_refusal_has_the_step_for_its_limit_and_ends_after_an_hour() {
         let now = Instant::now();
+        let is_key = |name: &str| name == "a.key";
         for (limit, step) in
             [("a.key", "Raise a.key "), ("a fixed limit", "Change "), (connection_budget::KEY, "Allow files.")]
         {
             let clients = vec![(IpAddr::from([10, 0, 0, 1]), Some("app".to_owned()))];
             let refusal = LimitRefusal { limit: limit.to_owned(), count: 2, total: 5, last: now, clients };
-            let found = problem(&refusal, "Allow files", now).unwrap();
+            let found = problem(&refusal, "Allow files", is_key, now).unwrap();
             assert!(found.count == 2 && found.advice.starts_with(step), "{found:?}");
             assert_eq!(found.subjects, ["10.0.0.1 as app"]);
-            assert_eq!(problem(&refusal, "", now + Duration::from_secs(3600)), None);
+            assert_eq!(problem(&refusal, "", is_key, now + Duration::from_secs(3600)), None);
         }
     }
 }

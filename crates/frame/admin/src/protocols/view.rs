@@ -109,7 +109,7 @@ impl ViewReport {
 
             if let Some(protocol) = &slot.protocol {
                 summary = summary.problem(leader_cannot_reach(member, protocol.id)).problem(slot.scope.paths.problem());
-                summary.problems.extend(crate::problems::refusals::problems(member, protocol));
+                summary.problems.extend(crate::problems::refusals::problems(member, protocol, admin.is_key));
             }
 
             let name = slot.name().to_owned();

@@ -149,8 +149,8 @@ async fn index(State(shared): State<Arc<Shared>>) -> String {
     let mut line = |path: &str, about: &str| {
         let _ = writeln!(index, "  {path:<16} {about}");
     };
-    let (path, about) = frontend::explain::why::INDEX.trim().split_once("  ").unwrap_or_default();
-    line(path, about.trim());
+    let (path, about) = frontend::explain::why::INDEX;
+    line(path, about);
     for (path, about) in shared.mount.iter().flat_map(|mount| mount.index()) {
         line(path, about);
     }

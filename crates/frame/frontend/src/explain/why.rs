@@ -22,14 +22,16 @@ use crate::explain::decisions::{DecisionLog, EXPLAINED_RECORDS};
 use crate::migration::live::load::generation;
 use crate::{Component, Explanation, ProtocolEvent, UnknownSubject};
 
-/// The line of the route in the index of the admin address.
-pub const INDEX: &str =
-    "/PROTOCOL/why  last decisions as JSON. ?of=SUBJECT: the causes of one subject, like `conclave why`\n";
+/// The path and the description of the route in the index of the admin address.
+pub const INDEX: (&str, &str) =
+    ("/PROTOCOL/why", "last decisions as JSON. ?of=SUBJECT: the causes of one subject, like `conclave why`");
 
 /// The longest subject, in bytes.
 pub const MAX_SUBJECT_BYTES: usize = 1024;
 
 /// The first line of the valid forms. The route ends each error about a subject with them.
+///
+/// Members of all versions mark an unknown subject only by this line, so it must not change.
 pub const FORMS_HEADING: &str = "Valid subjects:";
 
 /// The wait for the leader's confirmation that the member's state is the newest.

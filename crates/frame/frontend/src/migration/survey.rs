@@ -22,6 +22,8 @@ const ANSWER_BYTES_MAX: u64 = 128 << 20;
 pub struct Survey {
     /// Lines for the head of the report.
     pub facts: Vec<String>,
+    /// The number of those lines that [`Survey::warn`] has added.
+    pub warnings: usize,
     /// The size of the data, as a quota counts it.
     pub data_bytes: u64,
     /// The rows of the data. One with a lease counts twice.
@@ -63,6 +65,12 @@ pub struct Need {
 }
 
 impl Survey {
+    /// Adds a warning to the facts.
+    pub fn warn(&mut self, text: &str) {
+        self.facts.push(format!("warning: {text}"));
+        self.warnings += 1;
+    }
+
     /// Notes a measured load. The proposed limit lets it double.
     pub fn load(&mut self, key: &str, least: u64, reason: &str) {
         let unit = if key.ends_with("_bytes") { settings::MIB } else { 1 };
@@ -96,8 +104,8 @@ impl Survey {
         }
         if files.client_authorities.is_some() && !files.client_optional {
             // The old server may have a second port without TLS too.
-            self.facts.push(format!(
-                "warning: {address} demands a client certificate, but members also serve clients without TLS: see {section}.tls_mode"
+            self.warn(&format!(
+                "{address} demands a client certificate, but members also serve clients without TLS: see {section}.tls_mode"
             ));
         } else {
             self.problems.push(format!(

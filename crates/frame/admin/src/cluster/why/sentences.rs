@@ -83,7 +83,7 @@ fn reason(election: &Election<'_>) -> String {
     }
 }
 
-/// The cause in the member's own words, without the result of the election.
+/// The cause in the member's own words, without the result of the election. Stored entries have both in one text.
 #[must_use]
 pub fn stated_cause(facts: &Facts) -> &str {
     let because = facts.because.as_deref().unwrap_or("unknown");

@@ -58,9 +58,8 @@ async fn ask(access: &Access, options: &EtcdOptions) -> anyhow::Result<Survey> {
     }
 
     if !timeout(TIMEOUT, source.accounts()).await.context(STALLED)?.is_ok_and(|accounts| accounts.is_empty()) {
-        survey.facts.push(
-            "warning: etcd has users or roles. Only an import brings them and the demand for logins: an empty cluster asks for none"
-                .to_owned(),
+        survey.warn(
+            "etcd has users or roles. Only an import brings them and the demand for logins: an empty cluster asks for none",
         );
     }
 
