@@ -6,7 +6,7 @@
 //! | [`server`] | the running member: its start, its stop, and the supervision of its protocols | `config` |
 //! | [`config`] | the configuration file: its keys, and how it is read and checked | |
 //!
-//! All three use [`protocols`], the list of protocols and services. [`terminal`] formats and prints text.
+//! All three use [`protocols`], the only file that names protocols and services. [`terminal`] formats and prints text.
 //!
 //! The program wires crates together and decides nothing about consensus, storage or protocols.
 

@@ -1,5 +1,4 @@
-//! Terminal output: all text for standard output and errors, with colours, and without a panic if the reader is gone. Knows nothing
-//! of what it prints.
+//! Terminal output: all text for standard output and errors, with colours, and without a panic if the reader is gone.
 
 use std::io::{BufRead as _, IsTerminal as _, Write as _};
 use std::sync::mpsc;

@@ -1,4 +1,4 @@
-//! `conclave completions`: the script by which a shell completes commands and options. Knows no command by name.
+//! `conclave completions`: the script by which a shell completes commands and options.
 
 use clap::builder::{PossibleValuesParser, TypedValueParser as _};
 use clap_complete::Shell;

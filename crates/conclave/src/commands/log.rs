@@ -1,5 +1,4 @@
-//! `conclave log`: what stands in the log of a member, whether it runs, is stopped or cannot start. It changes nothing,
-//! and knows nothing of how a log lies on disk.
+//! `conclave log`: what stands in the log of a member, whether it runs, is stopped or cannot start. It changes nothing.
 
 use std::fmt::Write as _;
 use std::path::PathBuf;

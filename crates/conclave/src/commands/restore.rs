@@ -1,5 +1,5 @@
 //! `conclave restore`: from a continuous backup, the state of any moment that it holds becomes the data folder of a member of
-//! a new ensemble. It knows nothing of what stands in a backup.
+//! a new ensemble.
 
 use std::path::{Path, PathBuf};
 

@@ -1,4 +1,4 @@
-//! The role of a stranger on the admin address, and the list of all ports with a stranger's rights. Knows no protocol by name.
+//! The role of a stranger on the admin address, and the list of all ports with a stranger's rights.
 
 use admin::{AccessOptions, PortAccess, Role};
 use anyhow::Context as _;

@@ -1,4 +1,4 @@
-//! Ports that bypass the login of another port. A member does not start with one, unless a key accepts it. Knows no protocol by name.
+//! Ports that bypass the login of another port. A member does not start with one, unless a key accepts it.
 //!
 //! Commands such as `conclave status` still read such a file, because the member of an older version may run with it.
 

@@ -1,4 +1,4 @@
-//! Keys whose defaults follow from other sections: the files of `[tls]`, and the right to change members. Knows keys by their endings.
+//! Keys whose defaults follow from other sections: the files of `[tls]`, and the right to change members. It finds keys by their endings.
 
 use frontend::security::access::Protection;
 

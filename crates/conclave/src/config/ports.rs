@@ -1,5 +1,5 @@
 //! The ports of a member, and their addresses. A protocol has one address in the list of members. Its further ports follow from that
-//! by their offsets, as clients calculate them. Knows no protocol by name.
+//! by their offsets, as clients calculate them.
 
 use std::collections::BTreeMap;
 

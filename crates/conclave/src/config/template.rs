@@ -1,5 +1,4 @@
-//! Template for a new member's configuration: the common keys of another member, with its own host, ports and files. Knows no
-//! protocol by name.
+//! Template for a new member's configuration: the common keys of another member, with its own host, ports and files.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;

@@ -1,4 +1,4 @@
-//! Checks for settings that let more clients in than they seem to. Knows the protocols' keys by their endings.
+//! Checks for settings that let more clients in than they seem to. It finds the protocols' keys by their endings.
 
 use admin::{PortAccess, Role};
 use frontend::security::credentials::Proxies;

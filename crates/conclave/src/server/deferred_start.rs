@@ -1,5 +1,5 @@
 //! Protocols that get their data by a live import. Their ports are closed until it is over, and then open while the member runs: clients
-//! never see a part of the data, and the system that is replaced can keep its addresses until the end. Knows no protocol by name.
+//! never see a part of the data, and the system that is replaced can keep its addresses until the end.
 
 use std::time::Duration;
 

@@ -1,5 +1,4 @@
-//! Files that a command writes into a data folder belong to the user of the member, also if root runs the command. Knows no file's
-//! content.
+//! Files that a command writes into a data folder belong to the user of the member, also if root runs the command.
 
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd};

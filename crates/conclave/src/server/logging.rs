@@ -1,4 +1,4 @@
-//! Log output of a member, on standard error. Knows no other module.
+//! Log output of a member, on standard error.
 //!
 //! Whoever has something to say leaves it in a queue, and a thread of its own writes it. So nobody waits for whoever reads
 //! standard error: a journal that hangs must not hold up heartbeats.

@@ -1,4 +1,4 @@
-//! Limit on the open files and sockets of this process. Knows nothing of what is in them.
+//! Limit on the open files and sockets of this process.
 
 use rustix::process::{Resource, getrlimit};
 

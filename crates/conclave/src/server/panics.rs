@@ -1,4 +1,4 @@
-//! The panic hook: a panic aborts the process, unless it is in a protocol's code. Knows no protocol by name.
+//! The panic hook: a panic aborts the process, unless it is in a protocol's code.
 //!
 //! The hook does not catch anything. Tokio ends the task of a connection, the member rolls a decision back, and
 //! [`crate::server::supervisor`] starts a server again.

@@ -1,5 +1,4 @@
-//! The scope of each protocol in this process, with the limits that the configuration and the open files give it. Knows no protocol
-//! by name.
+//! The scope of each protocol in this process, with the limits that the configuration and the open files give it.
 
 use std::sync::Arc;
 

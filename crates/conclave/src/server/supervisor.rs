@@ -1,5 +1,4 @@
-//! Serves one protocol or service on a runtime of its own, and starts it again if it fails or a load replaces its data. Knows none of
-//! them by name.
+//! Serves one protocol or service on a runtime of its own, and starts it again if it fails or a load replaces its data.
 //!
 //! A protocol that blocks its threads delays no other protocol, no peer and no probe. Each start has a new runtime, so no task or
 //! connection of the last one remains.

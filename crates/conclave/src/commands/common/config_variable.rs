@@ -1,4 +1,4 @@
-//! The defaults of `--config`: the environment variable `CONCLAVE_CONFIG`, and then the package's file. Knows no command by name.
+//! The defaults of `--config`: the environment variable `CONCLAVE_CONFIG`, and then the package's file.
 
 use std::ffi::OsString;
 use std::path::Path;

@@ -1,5 +1,5 @@
 //! `conclave data`: reads, sizes, changes and restores the data of all protocols. The members' consoles do the work, with their
-//! rights and audit lines. Knows no protocol by name.
+//! rights and audit lines.
 //!
 //! | module | job |
 //! |---|---|

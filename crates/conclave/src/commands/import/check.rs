@@ -1,5 +1,5 @@
 //! `conclave import check`: compares the survey of old servers with a member's file, and prints the lines that the file lacks.
-//! Knows no system, and asks no member.
+//! It asks no member.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;

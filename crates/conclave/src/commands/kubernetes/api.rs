@@ -1,4 +1,4 @@
-//! Client of Kubernetes' API server, with the service account of this pod. Knows no kind of object.
+//! Client of Kubernetes' API server, with the service account of this pod.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;

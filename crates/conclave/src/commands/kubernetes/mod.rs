@@ -1,4 +1,4 @@
-//! `conclave kubernetes`: the commands of the Helm chart's Jobs, so that they need no other image. Knows no template of the chart.
+//! `conclave kubernetes`: the commands of the Helm chart's Jobs, so that they need no other image.
 //! [`crate::server`] has the part that runs in a member: `keep_quorum`.
 
 mod api;

@@ -1,4 +1,4 @@
-//! The members' admin addresses for a protocol's command, found by `--admin`, `--config` or `--data`. Knows no command by name.
+//! The members' admin addresses for a protocol's command, found by `--admin`, `--config` or `--data`.
 
 use std::sync::Arc;
 

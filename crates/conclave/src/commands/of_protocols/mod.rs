@@ -1,5 +1,5 @@
 //! The commands of protocols on the program's command line: `conclave NAME`, and behind `config`, `import`, `import follow` and `export`. What they
-//! may ask of the whole configuration is answered here. Knows no command by name.
+//! may ask of the whole configuration is answered here.
 
 mod admin_client;
 

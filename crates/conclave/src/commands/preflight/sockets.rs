@@ -1,4 +1,4 @@
-//! The process behind a port, by the tables under `/proc`. It knows no configuration.
+//! The process behind a port, by the tables under `/proc`.
 
 use std::fs;
 use std::net::SocketAddr;

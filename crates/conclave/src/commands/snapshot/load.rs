@@ -1,5 +1,5 @@
 //! `conclave snapshot load`: shows what the data of one protocol in a backup would replace in a running cluster, asks, and loads them.
-//! The dataset that the protocol shares with others follows in a load of its own. Knows no protocol by name.
+//! The dataset that the protocol shares with others follows in a load of its own.
 
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};

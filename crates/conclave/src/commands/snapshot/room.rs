@@ -1,4 +1,4 @@
-//! Room for a load in the quota: beside the old data, or only in their place. Knows no protocol by name.
+//! Room for a load in the quota: beside the old data, or only in their place.
 
 use admin::LoadReport;
 use anyhow::{bail, ensure};

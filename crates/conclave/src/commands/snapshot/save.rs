@@ -1,5 +1,5 @@
 //! `conclave snapshot save`: chooses a member, fetches its backup, and keeps it only if it is whole. The member refuses unless it has
-//! all acknowledged writes. Knows nothing of what stands in a backup.
+//! all acknowledged writes.
 
 use std::cmp::Reverse;
 use std::fs::File;

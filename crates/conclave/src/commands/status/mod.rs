@@ -1,5 +1,5 @@
 //! `conclave status`: the members, each protocol's summary and the open problems on one screen. It asks every member, and needs no
-//! quorum. Knows no protocol by name.
+//! quorum.
 
 #[cfg(test)]
 pub(crate) mod tests;

@@ -1,5 +1,4 @@
-//! `conclave why PROTOCOL/SUBJECT`: asks all members at once, and shows the explanation from the newest state. Knows protocols only by
-//! their descriptions.
+//! `conclave why PROTOCOL/SUBJECT`: asks all members at once, and shows the explanation from the newest state.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;

@@ -1,5 +1,5 @@
 //! Sizing of a member: the defaults that follow from `limits.memory_bytes` and the largest request, and the disk that a configuration needs.
-//! Knows no protocol by name, and of the machine only its memory.
+//! Of the machine, only its memory counts.
 //!
 //! Only the data and the floors of the histories have memory reserved for them. The other limits are upper bounds, and draw on what is free.
 //! Members with the same keys get the same limits, whichever protocols each of them serves: each holds the data that its leader admits.

@@ -1,4 +1,4 @@
-//! `/clients/connection` and `/clients/end`: the preview of ending a client's connection, and its end. Both need no quorum. Knows no protocol.
+//! `/clients/connection` and `/clients/end`: the preview of ending a client's connection, and its end. Both need no quorum.
 
 use std::sync::{Arc, LazyLock};
 

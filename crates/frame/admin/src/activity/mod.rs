@@ -1,4 +1,4 @@
-//! `/clients` and `/slow`: the load that this member's clients make, and their slowest requests. Both need no quorum. Knows no protocol.
+//! `/clients` and `/slow`: the load that this member's clients make, and their slowest requests. Both need no quorum.
 
 mod clients;
 pub(crate) mod ending;

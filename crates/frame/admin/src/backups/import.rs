@@ -1,4 +1,4 @@
-//! `/import`: how far live imports are, and what their followers ask of the leader. Knows no order.
+//! `/import`: how far live imports are, and what their followers ask of the leader.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! `/load`: what `conclave snapshot load` would replace, and the room that it has. Its orders go to `/import`. Knows no row.
+//! `/load`: what `conclave snapshot load` would replace, and the room that it has. Its orders go to `/import`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

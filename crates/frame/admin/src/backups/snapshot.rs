@@ -1,5 +1,5 @@
 //! `/snapshot`: a backup of the committed state, streamed at the pace of its reader. Each reader holds a thread and a version of
-//! the state, so their number and their pauses are limited. Knows no content of a backup.
+//! the state, so their number and their pauses are limited.
 
 use std::io;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! HTTP client of the admin address, with a member's certificate or an account where one is required. Knows nothing of what stands on a page.
+//! HTTP client of the admin address, with a member's certificate or an account where one is required.
 
 use std::fmt;
 use std::io::ErrorKind;

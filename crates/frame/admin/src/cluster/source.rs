@@ -1,4 +1,4 @@
-//! Members as a client of their admin addresses knows them. Knows no configuration file.
+//! Members as a client of their admin addresses knows them.
 
 use std::path::PathBuf;
 

@@ -1,4 +1,4 @@
-//! Take-over of a cluster by one survivor: fencing of the old members, and the search for a split brain. Knows no command line.
+//! Take-over of a cluster by one survivor: fencing of the old members, and the search for a split brain.
 //!
 //! The survivor lists the clusters that it replaces, and names the fenced ones in `/status`. Every member asks the admin addresses of
 //! its disconnected peers for that list. The peer protocol carries nothing for it.

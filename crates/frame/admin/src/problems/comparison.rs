@@ -1,5 +1,5 @@
 //! Problems that show only in the reports of several members: silent admin addresses, broken links, zones, and settings or
-//! files that differ. Knows no HTTP.
+//! files that differ.
 //!
 //! `conclave status` and the console have all reports anyway. For `/metrics`, a scrape makes the member ask the others in the
 //! background, and the next scrape has the result. So a silent member delays no scrape, and an unwatched member asks nobody.

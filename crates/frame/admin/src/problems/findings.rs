@@ -1,4 +1,4 @@
-//! Findings of a member about stalled links, disks, clocks and the history: their JSON and their problems. Knows no HTTP.
+//! Findings of a member about stalled links, disks, clocks and the history: their JSON and their problems.
 
 use frontend::view::Problem;
 use node::{Finding, FindingKind, Status};

@@ -1,4 +1,4 @@
-//! Open problems that belong to no protocol: quorum, peers, disks, backups, quotas and versions. Knows no HTTP.
+//! Open problems that belong to no protocol: quorum, peers, disks, backups, quotas and versions.
 //!
 //! | module | job |
 //! |---|---|

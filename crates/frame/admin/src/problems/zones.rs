@@ -1,4 +1,4 @@
-//! Zones of the members, and the zones that the quorum depends on. Knows no HTTP.
+//! Zones of the members, and the zones that the quorum depends on.
 //!
 //! The list of members has no zones. Each member tells those of its own configuration in `/status`.
 

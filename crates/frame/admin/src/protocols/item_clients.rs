@@ -1,4 +1,4 @@
-//! `/view/NAME/item-clients`: this member's clients of one item, for the consoles of the other members. Knows no protocol.
+//! `/view/NAME/item-clients`: this member's clients of one item, for the consoles of the other members.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Calls into protocols. Each runs on its protocol's threads, so one that blocks or panics hurts no other route. Knows no protocol.
+//! Calls into protocols. Each runs on its protocol's threads, so one that blocks or panics hurts no other route.
 //!
 //! | module | job |
 //! |---|---|

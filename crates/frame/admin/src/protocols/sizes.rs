@@ -1,4 +1,4 @@
-//! Sizes of a protocol's folders, added up page by page, and `/view/NAME/largest`. Knows no protocol.
+//! Sizes of a protocol's folders, added up page by page, and `/view/NAME/largest`.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

@@ -1,5 +1,5 @@
 //! Single flight for the summaries of one protocol: concurrent requests share one call, and none waits beyond its deadline. So a
-//! protocol that hangs holds one thread, and does not stop `/metrics`. The result of a slow call is used again. Knows no HTTP.
+//! protocol that hangs holds one thread, and does not stop `/metrics`. The result of a slow call is used again.
 
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;

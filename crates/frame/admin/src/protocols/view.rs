@@ -1,4 +1,4 @@
-//! `/view` and `/metrics/NAME`: the typed views of the protocols, as JSON and as metrics. They need no quorum. Knows no protocol.
+//! `/view` and `/metrics/NAME`: the typed views of the protocols, as JSON and as metrics. They need no quorum.
 
 use std::sync::Arc;
 use std::time::Duration;

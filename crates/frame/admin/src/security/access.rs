@@ -1,5 +1,5 @@
 //! Roles of the admin address. A client with a certificate of the members is an operator, and an account has the role of its file.
-//! Others have the configured role. Knows no route.
+//! Others have the configured role.
 
 use axum::extract::{Request, State};
 use axum::http::StatusCode;

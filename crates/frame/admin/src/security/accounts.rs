@@ -1,4 +1,4 @@
-//! Named operators and readers, for the command line and the console. Their files work without a quorum and without a CA. Knows no HTTP.
+//! Named operators and readers, for the command line and the console. Their files work without a quorum and without a CA.
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -1,5 +1,4 @@
 //! The caller of a request to the admin address: a member's certificate, an account, a program on this machine, or a stranger.
-//! Knows no route.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -1,4 +1,4 @@
-//! The certificates that members have in use, and the problems of those that expire. Knows no HTTP.
+//! The certificates that members have in use, and the problems of those that expire.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;

@@ -1,4 +1,4 @@
-//! The list of a member's ports with the rights of a stranger, and the problem of an open port. Knows no configuration.
+//! The list of a member's ports with the rights of a stranger, and the problem of an open port.
 
 use frontend::view::Problem;
 use serde::{Deserialize, Serialize};

@@ -1,4 +1,4 @@
-//! Connections to the admin address: their number, their deadlines and the memory of their messages. Knows no page.
+//! Connections to the admin address: their number, their deadlines and the memory of their messages.
 
 use std::convert::Infallible;
 use std::io;

@@ -1,4 +1,4 @@
-//! Routes that the program adds to the admin address, and an address of their own for them. Knows none of these routes.
+//! Routes that the program adds to the admin address, and an address of their own for them.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

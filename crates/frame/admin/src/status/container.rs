@@ -1,4 +1,4 @@
-//! Limits of the process's control group (cgroup), and whether the member fits into them. Knows no configuration file.
+//! Limits of the process's control group (cgroup), and whether the member fits into them.
 
 use std::fs;
 use std::path::Path;

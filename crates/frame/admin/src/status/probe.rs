@@ -1,4 +1,4 @@
-//! Readiness probe: a linearizable read through the member. Concurrent probes share one read. Knows no HTTP.
+//! Readiness probe: a linearizable read through the member. Concurrent probes share one read.
 
 use std::sync::Mutex;
 use std::time::Duration;

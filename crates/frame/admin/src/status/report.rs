@@ -1,4 +1,4 @@
-//! A member's status as JSON: what `/status` and `/health` answer, and what `dev` reads back. Knows no transport.
+//! A member's status as JSON: what `/status` and `/health` answer, and what `dev` reads back.
 
 use std::collections::BTreeMap;
 

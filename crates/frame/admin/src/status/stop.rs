@@ -1,4 +1,4 @@
-//! The progress of a stop that waits for the quorum, as `/status` shows it. Knows no signals, and does not decide.
+//! The progress of a stop that waits for the quorum, as `/status` shows it.
 
 use std::sync::{Arc, Mutex, PoisonError};
 

@@ -1,4 +1,4 @@
-//! Time formats for people: dates and times of day in UTC, and durations. Knows no clock but the one that is asked.
+//! Time formats for people: dates and times of day in UTC, and durations.
 
 use time::error::Format;
 use time::format_description::StaticFormatDescription;

@@ -1,5 +1,4 @@
-//! Origin of a file that is given as a backup: its real format if it is no backup, and the data that a backup lacks. Knows no
-//! protocol by name.
+//! Origin of a file that is given as a backup: its real format if it is no backup, and the data that a backup lacks.
 
 use std::fmt::Write as _;
 use std::io::ErrorKind;

@@ -1,4 +1,4 @@
-//! Standard input and output in place of a backup's file, for containers without a shell. Knows nothing of what stands in a backup.
+//! Standard input and output in place of a backup's file, for containers without a shell.
 
 use std::fs::File;
 use std::hash::{BuildHasher as _, RandomState};

@@ -1,4 +1,4 @@
-//! A certificate authority, and the certificates that it signs. Knows no file.
+//! A certificate authority, and the certificates that it signs.
 
 use std::net::IpAddr;
 

@@ -1,4 +1,4 @@
-//! The folder of `conclave config init`: its files in memory, and the step that saves all changes or none. Knows no content.
+//! The folder of `conclave config init`: its files in memory, and the step that saves all changes or none.
 //!
 //! A key and its certificate must change together. So a run first writes all changes to `.planned`, and renames that to
 //! `.unfinished`. Then it moves them into place. After an interruption, the next run drops the first folder, or finishes the second.

@@ -1,5 +1,4 @@
 //! Merges the answers of all members into one overview: the JSON of `conclave status`, and the console's first page.
-//! Knows no address and no colour.
 //!
 //! Members differ while one is behind or cut off. So facts of the replicated state come from the most current member alone.
 

@@ -1,4 +1,4 @@
-//! Summary of the last leader change, as typed statements. Knows no language.
+//! Summary of the last leader change, as typed statements.
 
 use std::cmp::Reverse;
 

@@ -1,4 +1,4 @@
-//! The cause of the last leader change, from the members' election diaries. Knows no file, no address and no colour.
+//! The cause of the last leader change, from the members' election diaries.
 //!
 //! | module | job |
 //! |---|---|

@@ -1,4 +1,4 @@
-//! Merges several diaries into one timeline. Knows no file, no address and no colour.
+//! Merges several diaries into one timeline.
 
 use std::collections::VecDeque;
 
