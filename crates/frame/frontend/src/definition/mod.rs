@@ -1,4 +1,4 @@
-//! What a protocol or a service tells the program about itself.
+//! Descriptions by which a protocol or a service tells the program about itself.
 //!
 //! | module | job |
 //! |---|---|
