@@ -29,8 +29,10 @@ pub(crate) fn suite(encryption_type: i32) -> Result<CipherSuite, Cause> {
 impl Key {
     pub(crate) fn new(encryption_type: i32, bytes: &[u8]) -> Result<Key, Cause> {
         let suite = suite(encryption_type)?;
-        let fits = bytes.len() == suite.cipher().key_size();
-        fits.then(|| Key { encryption_type, suite, bytes: bytes.to_vec() }).ok_or(Cause::Invalid("key"))
+        if bytes.len() != suite.cipher().key_size() {
+            return Err(Cause::Invalid("key"));
+        }
+        Ok(Key { encryption_type, suite, bytes: bytes.to_vec() })
     }
 
     pub(crate) fn decode(key: &EncryptionKey) -> Result<Key, Cause> {

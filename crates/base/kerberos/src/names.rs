@@ -122,7 +122,11 @@ impl Rule {
         };
         let parts: Vec<&str> =
             [&client.realm, &client.name].into_iter().chain(&client.host).map(String::as_str).collect();
-        let name = fill(format, |index| parts.get(index).copied()).filter(|_| parts.len() - 1 == *components)?;
+        if parts.len() - 1 != *components {
+            return None;
+        }
+
+        let name = fill(format, |index| parts.get(index).copied())?;
         if filter.as_ref().is_some_and(|filter| !filter.is_match(&name)) {
             return None;
         }

@@ -93,13 +93,15 @@ impl<S: Storage> Survivor<S> {
 
         let files = segment_files(&mut log).map_err(io::Error::other)?;
         let is_complete = is_complete && files.iter().any(|file| !file.is_aside);
-        problems.extend(files.iter().any(|file| file.is_aside).then(|| "the repair of its log is not finished".into()));
+        if files.iter().any(|file| file.is_aside) {
+            problems.push("the repair of its log is not finished".into());
+        }
         let entries = IntactEntries::index(&mut log, files).map_err(io::Error::other)?;
 
         let covered = snapshot.as_ref().map_or_else(LogId::default, |meta| meta.last);
         let memberships = entries.membership.iter().map(|(_, newest)| newest);
         let memberships = memberships.chain(snapshot.iter().map(|meta| &meta.membership));
-        let unknown_end = entries.spans.last().filter(|_| !is_complete);
+        let unknown_end = if is_complete { None } else { entries.spans.last() };
         let last = mark.last.max(covered).max(unknown_end.unwrap_or_default());
 
         if identity.is_none() {

@@ -76,7 +76,10 @@ impl<'a> Walk<'a> {
         let end = self.position.saturating_add(size);
         let length = header.length as usize;
         let begin = self.position + RECORD_HEADER_LENGTH;
-        let Some(padded) = self.bytes.get(begin..end).filter(|_| header.durable < header.sequence) else {
+        if header.durable >= header.sequence {
+            return Err(Stop::Broken(Fault::Impossible));
+        }
+        let Some(padded) = self.bytes.get(begin..end) else {
             return Err(Stop::Broken(Fault::Impossible));
         };
         // The checksum covers the padding too, so the padding needs no separate check.

@@ -125,9 +125,10 @@ pub fn inspect_log(
     // List the intact records after damage and in the segments that a repair has kept. A running member may remove
     // those files meanwhile.
     for file in segment_files(&mut folder).unwrap_or_default() {
-        let Some(&offset) = breaks.get(&file.name).filter(|_| file.is_aside || summary.refusal.is_some()) else {
+        if !file.is_aside && summary.refusal.is_none() {
             continue;
-        };
+        }
+        let Some(&offset) = breaks.get(&file.name) else { continue };
 
         let mut show = |place: Place, record: Record| {
             let line = describe_record(RecordKind::Data, &record.bytes, &tables);

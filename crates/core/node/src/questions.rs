@@ -157,9 +157,11 @@ impl Handle {
         }
         drop(topics);
         let message = PeerMessage::Question { topic, number, question };
-        for &member in left.iter().filter(|_| has_room) {
-            if let Err(answer) = questions.send(member, &message) {
-                questions.answered(member, topic, number, answer);
+        if has_room {
+            for &member in &left {
+                if let Err(answer) = questions.send(member, &message) {
+                    questions.answered(member, topic, number, answer);
+                }
             }
         }
         Answers { questions, topic, number, left, received, deadline: Instant::now() + timeout }

@@ -113,7 +113,7 @@ impl Collector {
             _ => {}
         }
         divide(change, session, &mut |path, change| self.push(path, &change, zxid, time))?;
-        let before = self.digest.filter(|_| !changes_nodes);
+        let before = if changes_nodes { None } else { self.digest };
         self.digest = self.written_now().or(digest.filter(|digest| digest.version == digest::VERSION)).or(before);
         Ok(())
     }

@@ -83,7 +83,8 @@ impl Streams {
 ///
 /// The stream ends when the page is no longer live, as after a refusal. The script then polls, as it does at the limit.
 pub(crate) async fn follow(State(streams): State<Streams>, request: Request, next: Next) -> Response {
-    let Some(uri) = without_mark(request.uri()).filter(|_| request.method() == Method::GET) else {
+    let uri = if request.method() == Method::GET { without_mark(request.uri()) } else { None };
+    let Some(uri) = uri else {
         return next.run(request).await;
     };
 

@@ -128,7 +128,7 @@ fn accepted_language(headers: &HeaderMap) -> Option<Language> {
     let weighted = items(headers, ACCEPT_LANGUAGE, b',').filter_map(|item| {
         let (tag, weight) = item.split_once(';').unwrap_or((item, "q=1"));
         let weight: f32 = weight.trim().strip_prefix("q=")?.parse().ok()?;
-        Some((language(tag.trim())?, weight)).filter(|_| weight > 0.0)
+        if weight > 0.0 { Some((language(tag.trim())?, weight)) } else { None }
     });
     weighted.min_by(|(_, one), (_, other)| other.total_cmp(one)).map(|(language, _)| language)
 }

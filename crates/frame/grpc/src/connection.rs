@@ -319,7 +319,7 @@ impl<H: Handler> Task<H> {
         let is_within_headers = self.http2.is_within_headers();
         let Deadlines { partial_since, ticks, .. } = &mut self.deadlines;
         let is_same = !has_event && (is_within_headers || self.input.len() == before);
-        let since = partial_since.filter(|_| is_same).unwrap_or(*ticks);
+        let since = if is_same { partial_since.unwrap_or(*ticks) } else { *ticks };
         *partial_since = (is_within_headers || !self.input.is_empty()).then_some(since);
         Poll::Ready(Ok(()))
     }

@@ -180,7 +180,8 @@ impl Calls {
             HEADERS | RESET if kind == RESET || flags & END_STREAM != 0 => {
                 self.unsent.retain(|call| call.stream != stream);
                 let (path, body) = self.unanswered.remove(&stream)?;
-                return judge(Received::Ended(path, body.get(PREFIX..).filter(|_| kind != RESET)));
+                let message = if kind == RESET { None } else { body.get(PREFIX..) };
+                return judge(Received::Ended(path, message));
             }
             _ => {}
         }

@@ -191,7 +191,7 @@ impl<'a> Machine<'a> {
         }
         let prototype = self.closures[closure].prototype;
         let end = base + prototype.parameters;
-        let extra = self.stack.get(end..).filter(|_| prototype.has_varargs).unwrap_or_default();
+        let extra: &[Value] = if prototype.has_varargs { self.stack.get(end..).unwrap_or_default() } else { &[] };
         self.heap.charge_memory(size_of_val(extra))?;
         let varargs = extra.to_vec();
         self.resize(end)?;

@@ -126,7 +126,9 @@ impl Poller {
         }
 
         let mut sources = lock(&self.sources);
-        events.extend(std::mem::take(&mut sources.is_woken).then_some(Ready::Woken));
+        if std::mem::take(&mut sources.is_woken) {
+            events.push(Ready::Woken);
+        }
         events.extend(sources.expiry.take_if(|expiry| *expiry <= Instant::now()).map(|_| Ready::Timer));
         for ((descriptor, socket), _) in armed.iter().zip(&files).filter(|(_, file)| !file.revents().is_empty()) {
             // Another thread may have reported or replaced the socket meanwhile.

@@ -107,7 +107,10 @@ pub(super) fn expiry(
     keep: Duration,
 ) -> Option<impl Fn(&Object) -> bool + use<>> {
     let keep = u64::try_from(keep.as_millis()).unwrap_or(u64::MAX);
-    let oldest = now_milliseconds.checked_sub(keep).filter(|_| keep > 0)?;
+    if keep == 0 {
+        return None;
+    }
+    let oldest = now_milliseconds.checked_sub(keep)?;
 
     let mut begin = None;
     let mut old_times = BTreeSet::new();

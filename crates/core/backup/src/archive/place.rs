@@ -74,7 +74,7 @@ impl Place {
     /// The path in the file system. `None` for a URL, and for a subfolder from [`below`](Place::below).
     #[must_use]
     pub fn path(&self) -> Option<&Path> {
-        self.path.as_deref().filter(|_| self.folder.is_empty())
+        if self.folder.is_empty() { self.path.as_deref() } else { None }
     }
 
     /// The place itself and the folders directly below it. Each may hold the backup of a member.

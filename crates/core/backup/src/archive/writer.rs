@@ -177,7 +177,10 @@ impl ArchiveWriter {
             return;
         }
         let mut follows = self.taken == 0 || index == self.taken + 1;
-        if let Some(progress) = self.progress.as_mut().filter(|_| self.waiting.is_empty() && index == self.saved + 1) {
+        if let Some(progress) = &mut self.progress
+            && self.waiting.is_empty()
+            && index == self.saved + 1
+        {
             // A full copy covers the entries that never arrived.
             progress.reached = self.saved;
             follows = true;
@@ -209,7 +212,9 @@ impl ArchiveWriter {
             self.reconcile_waiting(published);
         }
 
-        if let Some(progress) = self.progress.as_mut().filter(|_| !self.waiting.is_empty()) {
+        if let Some(progress) = &mut self.progress
+            && !self.waiting.is_empty()
+        {
             let first = self.first;
             let last = self.first + self.waiting.len() as u64 - 1;
             let object = Object::Entries { ensemble, first, last };
@@ -236,9 +241,11 @@ impl ArchiveWriter {
     /// Lists the store, and schedules a full copy if the newest saved entry can no longer be restored. A bucket's
     /// lifecycle rule or an operator may have deleted objects.
     pub(super) fn verify(&mut self, store: &mut dyn ObjectStore) -> io::Result<()> {
-        let Some(progress) = self.progress.as_ref().filter(|_| !self.is_copying && !self.has_gap) else {
+        if self.is_copying || self.has_gap {
             return Ok(());
-        };
+        }
+        let Some(progress) = &self.progress else { return Ok(()) };
+
         let objects = Outline::read(store)?.objects;
         let snapshot = points(&objects, progress.ensemble).last();
         let reached = snapshot.map_or(0, |snapshot| reach(&objects, progress.ensemble, snapshot.index));
@@ -254,8 +261,10 @@ impl ArchiveWriter {
 
     /// Whether the place has lost one of the latest uploads. During a full copy, the answer waits for its end.
     pub(super) fn is_displaced(&self) -> io::Result<bool> {
-        let mut latest = self.newest.objects().filter(|_| !self.is_copying);
-        latest.try_fold(false, |is_lost, object| Ok(is_lost || self.options.place.lacks(object)?))
+        if self.is_copying {
+            return Ok(false);
+        }
+        self.newest.objects().try_fold(false, |is_lost, object| Ok(is_lost || self.options.place.lacks(object)?))
     }
 
     /// Forgets what the store has. The next upload lists it, and a full copy follows unless it has all applied entries.
@@ -279,7 +288,9 @@ impl ArchiveWriter {
         }
         self.newest.time_milliseconds = published.time_milliseconds;
         let refusal = store.put(NEWEST, &mut std::iter::once(Ok(self.newest.encode()))).err();
-        if let Some(error) = refusal.as_ref().filter(|_| !self.is_newest_refused) {
+        if let Some(error) = &refusal
+            && !self.is_newest_refused
+        {
             warn!(
                 "cannot write the object `{NEWEST}` of the backup: {error}. A restore may not notice deleted objects"
             );
@@ -350,7 +361,11 @@ impl ArchiveWriter {
         if !self.has_begun(published) || self.is_copying {
             return false;
         }
-        let Some(progress) = self.progress.as_ref().filter(|_| !self.has_gap) else { return true };
+        if self.has_gap {
+            return true;
+        }
+        let Some(progress) = &self.progress else { return true };
+
         let interval = u64::try_from(self.options.snapshot_interval.as_millis()).unwrap_or(u64::MAX);
         // The difference is absolute. Otherwise a copy with a time in the future would block all copies until that
         // time.

@@ -28,14 +28,14 @@ const FORMER_FOLDERS_MAX: usize = 8;
 /// The data folder has reached the limit, or cannot be read.
 pub fn check_former_folders(data: &Path) -> io::Result<()> {
     let former = former_folders(data)?;
-    match former.first().filter(|_| former.len() >= FORMER_FOLDERS_MAX) {
-        None => Ok(()),
-        Some(oldest) => Err(io::Error::other(format!(
-            "it holds the data from before {} recoveries, the limit is {FORMER_FOLDERS_MAX}. Move {} elsewhere, or delete it",
-            former.len(),
-            oldest.display()
-        ))),
+    if former.len() < FORMER_FOLDERS_MAX {
+        return Ok(());
     }
+    Err(io::Error::other(format!(
+        "it holds the data from before {} recoveries, the limit is {FORMER_FOLDERS_MAX}. Move {} elsewhere, or delete it",
+        former.len(),
+        former[0].display()
+    )))
 }
 
 /// Clears the staging folder for the new data, and returns options that point to it.

@@ -75,9 +75,11 @@ impl MemoryStorage {
     /// Makes all bad sectors readable again, with their old content or as zeros.
     pub fn make_readable(&self, as_zeros: bool) {
         for inode in self.locked().inodes.values_mut() {
-            let Some(range) = inode.unreadable.take().filter(|_| as_zeros) else { continue };
-            for at in range.start..range.end.min(inode.durable.len()) {
-                inode.corrupt(at, 0);
+            let Some(range) = inode.unreadable.take() else { continue };
+            if as_zeros {
+                for at in range.start..range.end.min(inode.durable.len()) {
+                    inode.corrupt(at, 0);
+                }
             }
         }
     }

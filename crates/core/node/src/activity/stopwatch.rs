@@ -173,7 +173,9 @@ impl Stopwatch {
         }
         let ended = Instant::now();
         let took = ended.saturating_duration_since(self.began);
-        if let Some((_, activity)) = self.meter.member.get().filter(|_| self.is_write) {
+        if self.is_write
+            && let Some((_, activity)) = self.meter.member.get()
+        {
             activity.submissions.note(took);
         }
         self.meter.offer(ended, took, |request| SlowRequest {

@@ -110,7 +110,11 @@ impl DigestIndex {
     /// Calls `visit` with the mailbox and the token of each watch that gets this change. Returns the number of the
     /// watches for which it is spent.
     pub(super) fn matching(&mut self, change: &ChangeRef<'_>, mut visit: impl FnMut(MailboxId, u64)) -> usize {
-        let Some(digest_of) = self.digest_of.filter(|_| self.may_have_table(change.table)) else { return 0 };
+        let Some(digest_of) = self.digest_of else { return 0 };
+        if !self.may_have_table(change.table) {
+            return 0;
+        }
+
         let digest = digest_of(change.table, change.key);
         let table = bit(change.table);
         let mut skipped = 0;

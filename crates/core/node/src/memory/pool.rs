@@ -94,7 +94,8 @@ impl Pool {
     fn take_if_free(&self, bytes: usize, usable: &AtomicUsize) -> bool {
         let usable = usable.load(SeqCst);
         let add = |held: usize| {
-            held.checked_add(bytes).filter(|_| held == 0 || held.saturating_add(bytes.min(self.largest)) <= usable)
+            let fits = held == 0 || held.saturating_add(bytes.min(self.largest)) <= usable;
+            if fits { held.checked_add(bytes) } else { None }
         };
         self.held.fetch_update(SeqCst, SeqCst, add).is_ok()
     }

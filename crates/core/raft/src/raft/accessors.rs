@@ -110,7 +110,10 @@ impl<P: Payload> Raft<P> {
     /// The metadata for a snapshot at `index`. `None` if that index is before the base, or is not applied yet.
     #[must_use]
     pub fn meta_at(&self, index: Index) -> Option<SnapshotMeta> {
-        let last = self.storage.log().id_at(index).filter(|_| index <= self.storage.applied())?;
+        if index > self.storage.applied() {
+            return None;
+        }
+        let last = self.storage.log().id_at(index)?;
         Some(SnapshotMeta { last, membership: self.storage.log().membership_at(index).clone() })
     }
 }

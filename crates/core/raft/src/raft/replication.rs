@@ -189,8 +189,10 @@ impl<P: Payload> Raft<P> {
         let mut messages = Vec::new();
         for (&id, peer) in &mut leader.peers {
             messages.push((id, heartbeat.clone()));
-            let nudge = peer.needs_empty_append().then(|| peer.sent_to()).flatten();
-            if let Some(previous) = nudge.and_then(|index| self.storage.log().id_at(index)) {
+            if peer.needs_empty_append()
+                && let Some(index) = peer.sent_to()
+                && let Some(previous) = self.storage.log().id_at(index)
+            {
                 messages
                     .push((id, Message::AppendEntries { previous, entries: Entries::none(), commit: commit.index }));
             }

@@ -86,9 +86,10 @@ impl<P: Payload> Raft<P> {
             };
         // Keep the lost connection as the reason for the next election, until a leader is known.
         let lost = match &self.role_state {
+            _ if leader.is_some() => None,
             RoleState::Follower(former)
             | RoleState::PreCandidate(Candidate { former, .. })
-            | RoleState::Candidate(Candidate { former, .. }) => former.lost.filter(|_| leader.is_none()),
+            | RoleState::Candidate(Candidate { former, .. }) => former.lost,
             RoleState::Leader(_) => None,
         };
         let deposed = was_leader && leader.is_none() && !same_term;

@@ -90,7 +90,7 @@ impl<P: Payload> Log<P> {
 
     /// If the entry at `index` is evicted: the last evicted entry of its term.
     pub(crate) fn end_of_evicted_term(&self, index: Index) -> Option<LogId> {
-        self.evicted.end_of_term(index).filter(|_| index > self.base.index)
+        if index > self.base.index { self.evicted.end_of_term(index) } else { None }
     }
 
     /// The last entry.

@@ -288,7 +288,7 @@ impl<'a> Unpacking<'a> {
             let next_row = self.rows.as_slice().first();
             let change = self.next()?;
             if change.table == table && change.key == key {
-                return next_row.filter(|_| change.before.is_some());
+                return if change.before.is_some() { next_row } else { None };
             }
         }
         None

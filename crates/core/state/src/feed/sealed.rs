@@ -41,7 +41,10 @@ impl SealedPage {
         let mut text_bytes = 0;
         let mut row_count = 0;
         for (_, entry) in entries.clone() {
-            let (text, rows) = entry.first.parts().filter(|_| entry.others.is_none())?;
+            if entry.others.is_some() {
+                return None;
+            }
+            let (text, rows) = entry.first.parts()?;
             text_bytes += text;
             row_count += rows.len();
         }

@@ -88,7 +88,7 @@ impl State {
             table,
             kind: ChangeKind::Put,
             key: Key::from(key),
-            before: replaced.before.filter(|_| self.catalog.specs()[position].history == History::Kept),
+            before: if self.catalog.specs()[position].history == History::Kept { replaced.before } else { None },
             after: Some(replaced.after),
         };
         self.record_change(pending, change);

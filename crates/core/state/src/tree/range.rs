@@ -74,7 +74,10 @@ impl<'a, V: Value> Ends<'a, V> {
         }
         front.leaf()?;
         if let Some(key) = only_key(from, to) {
-            let back = (front.key() == key).then(|| front.marker())?;
+            if front.key() != key {
+                return None;
+            }
+            let back = front.marker();
             return Some(Ends { front, front_taken: false, back, back_taken: false });
         }
         let mut back = Walk::new(root);

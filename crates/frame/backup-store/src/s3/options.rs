@@ -73,8 +73,10 @@ fn place(url: &str) -> Result<(String, String), &'static str> {
     if prefix.contains('?') {
         return Err("it takes no parameters. Use backup.s3_endpoint and backup.s3_region");
     }
-    let path = Path::parse(prefix).ok().filter(|_| !prefix.starts_with('/'));
-    let path = path.ok_or("the prefix has `//`, `.`, `..` or a control character")?;
+    let path = match Path::parse(prefix) {
+        Ok(path) if !prefix.starts_with('/') => path,
+        _ => return Err("the prefix has `//`, `.`, `..` or a control character"),
+    };
     Ok((bucket.to_owned(), if prefix.is_empty() { String::new() } else { format!("{path}/") }))
 }
 

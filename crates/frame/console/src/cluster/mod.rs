@@ -100,7 +100,10 @@ pub(crate) struct MemberState {
 impl MemberState {
     /// Its status, unless that is outdated.
     pub(crate) fn current(&self, now: u64) -> Option<&Report> {
-        self.report.as_ref().filter(|_| self.silence.is_none() && now.abs_diff(self.answered) <= CURRENT_MILLISECONDS)
+        if self.silence.is_some() || now.abs_diff(self.answered) > CURRENT_MILLISECONDS {
+            return None;
+        }
+        self.report.as_ref()
     }
 
     /// Whether the last request for its diary has ended recently, with or without success.

@@ -73,14 +73,17 @@ impl Timeline {
             // A member that was paused learns of the next leader late. Its entry would hide the time without one.
             let is_late = terms.last_key_value().zip(left).is_some_and(|((newest, _), left)| *newest > left);
             // A start does not tell the time of the crash before it.
-            if let Some(left) = left.filter(|_| entry.kind != DiaryKind::Started).and_then(|term| terms.get_mut(&term))
+            if entry.kind != DiaryKind::Started
+                && let Some(left) = left.and_then(|term| terms.get_mut(&term))
                 && !(is_late && left.end.is_some())
             {
                 left.end = left.end.max(Some(at));
             }
 
             // A pre-candidate still names the leader that it has lost.
-            if let Some(leader) = entry.facts.leader.as_ref().filter(|_| entry.kind != DiaryKind::Campaign) {
+            if entry.kind != DiaryKind::Campaign
+                && let Some(leader) = &entry.facts.leader
+            {
                 let term = entry.term;
                 let new = || Leadership { leader: leader.clone(), term, start: at, end: None };
                 terms.entry(term).or_insert_with(new).end = None;

@@ -100,7 +100,7 @@ async fn issue(
 pub(super) async fn enter(context: Context) -> Answer {
     let now = Instant::now();
     // A program that only checks the link must not use it up.
-    let code = (context.method == Method::GET).then(|| context.query.required("code")).transpose()?;
+    let code = if context.method == Method::GET { Some(context.query.required("code")?) } else { None };
     let Some(staff) = code.and_then(|code| lock(&context.console.logins.codes).redeem(code, now)) else {
         return match &context.session {
             // The user has opened the link again, in the same browser.

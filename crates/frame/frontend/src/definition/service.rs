@@ -82,7 +82,11 @@ impl Component {
     #[must_use]
     pub fn generation(self, state: &State, protocol: ProtocolId) -> Option<u64> {
         let is_imported = || import_status(state, protocol).is_some_and(|import| import.stage != Stage::Open);
-        generation(state, protocol).filter(|_| self.front_end().is_some() || !is_imported())
+        let generation = generation(state, protocol)?;
+        if self.front_end().is_none() && is_imported() {
+            return None;
+        }
+        Some(generation)
     }
 
     /// `None` for a service.

@@ -51,7 +51,9 @@ impl Explanation {
         if let Some(DecisionRecord { term, subject, action, cause, evidence, .. }) = decisions.last() {
             answer.push(format!("Last decision: {subject} {action} (term {term})."));
             answer.push(format!("Cause: {cause}."));
-            answer.extend((!evidence.is_empty()).then(|| format!("Evidence: {evidence}.")));
+            if !evidence.is_empty() {
+                answer.push(format!("Evidence: {evidence}."));
+            }
         }
         Explanation { answer, events: decisions.iter().map(ProtocolEvent::from).collect(), decisions }
     }

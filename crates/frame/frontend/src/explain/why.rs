@@ -197,8 +197,11 @@ impl Route {
                 status.name, view.index
             ));
         }
-        let load = self.log.filter(|_| !subject.is_empty()).and_then(|log| log.last_load(view));
-        notes.extend(load.map(|load| format!("A backup replaced the data of this protocol in term {}.", load.term)));
+        if !subject.is_empty()
+            && let Some(load) = self.log.and_then(|log| log.last_load(view))
+        {
+            notes.push(format!("A backup replaced the data of this protocol in term {}.", load.term));
+        }
         notes
     }
 }

@@ -21,7 +21,7 @@ impl Binary {
     #[must_use]
     pub fn text(&self) -> Option<&str> {
         let is_plain = |byte: &u8| *byte >= b' ' || matches!(byte, b'\t' | b'\n' | b'\r');
-        str::from_utf8(&self.0).ok().filter(|_| self.0.iter().all(is_plain))
+        if self.0.iter().all(is_plain) { str::from_utf8(&self.0).ok() } else { None }
     }
 }
 

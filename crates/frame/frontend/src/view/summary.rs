@@ -27,7 +27,9 @@ impl Summary {
     /// Adds a problem, unless its count is 0.
     #[must_use]
     pub fn problem(mut self, problem: Problem) -> Summary {
-        self.problems.extend((problem.count > 0).then_some(problem));
+        if problem.count > 0 {
+            self.problems.push(problem);
+        }
         self
     }
 

@@ -96,7 +96,8 @@ impl<H: Handler> Task<H> {
             return self.refuse(stream, self.account.refuse());
         }
 
-        match (!is_complete).then(|| self.route(head, head_bytes)).flatten() {
+        let route = if is_complete { None } else { self.route(head, head_bytes) };
+        match route {
             Some(route) if self.handler.is_available(&route.value) => {
                 self.unary_requests
                     .insert(stream, PendingUnary { route, data: Bytes::new(), tick: self.deadlines.ticks });
@@ -110,10 +111,16 @@ impl<H: Handler> Task<H> {
         if let Some(route) = self.routes.iter().flatten().find(|route| Arc::ptr_eq(&route.head, head)) {
             return Some(Arc::clone(route));
         }
-        let value = unary::is_plain_call(head).then(|| self.handler.route(head))??;
+        if !unary::is_plain_call(head) {
+            return None;
+        }
+
+        let value = self.handler.route(head)?;
         let route = Arc::new(Route { head: Arc::clone(head), value });
         let slot = self.routes.iter_mut().find(|slot| slot.as_ref().is_none_or(|cached| cached.head.path == head.path));
-        if let Some(slot) = slot.filter(|_| head_bytes <= CACHED_HEAD_BYTES) {
+        if let Some(slot) = slot
+            && head_bytes <= CACHED_HEAD_BYTES
+        {
             *slot = Some(Arc::clone(&route));
         }
         Some(route)
@@ -143,7 +150,8 @@ impl<H: Handler> Task<H> {
     fn take_unary(&mut self, stream: u32, pending: PendingUnary<H::Route>, data: Bytes, is_complete: bool) {
         let is_first = pending.data.is_empty();
         let whole = if is_first { &data } else { &pending.data };
-        let Some(message) = unary::message(whole).filter(|_| is_first || data.is_empty()) else {
+        let message = if is_first || data.is_empty() { unary::message(whole) } else { None };
+        let Some(message) = message else {
             self.call_service(stream, &pending.route.head, pending.data, false);
             return self.take_data(stream, data, is_complete);
         };

@@ -72,7 +72,8 @@ fn keys_in(commands: &[CommandInfo], keys: Keys, words: &[Bytes]) -> Value {
     let Some(command) = commands.iter().find(|command| command.name == name) else {
         return Value::error("ERR Invalid command specified");
     };
-    match own(&name).is_none().then(|| keys(&name, words)).flatten() {
+    let found = if own(&name).is_none() { keys(&name, words) } else { None };
+    match found {
         None => Value::error("ERR The command has no key arguments"),
         Some(keys) if command.takes(words.len()) => keys,
         Some(_) => Value::error("ERR Invalid number of arguments specified for command"),

@@ -252,8 +252,10 @@ impl<'a, S: Service> Link<'a, S> {
 
         let own = command_list::own(&name);
         let is_restricted = self.is_restricted();
-        let outage =
-            matches!(name.as_str(), "ping" | "subscribe" | "psubscribe").then(|| self.service.outage()).flatten();
+        let outage = match name.as_str() {
+            "ping" | "subscribe" | "psubscribe" => self.service.outage(),
+            _ => None,
+        };
         let reply = match (name.as_str(), own) {
             ("quit", _) => {
                 self.put(Value::ok()).await?;

@@ -28,7 +28,8 @@ pub(super) fn take_command(
         }
 
         let memory = |bytes: usize| COPIES * bytes + WORD_BYTES * extent.words;
-        let Some((bytes, charge)) = extent.is_exact.then(|| framed.take(extent.bytes)).flatten() else {
+        let taken = if extent.is_exact { framed.take(extent.bytes) } else { None };
+        let Some((bytes, charge)) = taken else {
             if extent.bytes > READ_BYTES {
                 // RESP announces no total size.
                 framed.expect_large(None, memory(if extent.is_exact { extent.bytes } else { max_bytes }));

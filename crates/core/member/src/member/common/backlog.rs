@@ -105,7 +105,9 @@ impl Backlog {
         let now = self.now;
         let queue = self.queue(protocol);
         queue.served = queue.served.max(now).saturating_add(cost);
-        if let Some(source) = source.filter(|_| cost > REQUEST_COST) {
+        if let Some(source) = source
+            && cost > REQUEST_COST
+        {
             queue.requests.charge(source, cost);
         }
     }

@@ -160,8 +160,10 @@ impl Member {
         let raft_status = consensus.raft().status();
         let leads = self.leader.is_active();
         let is_repairing = self.repair.state.is_under_way();
-        let leader =
-            leader_in_reach(consensus, is_repairing).filter(|_| self.progress.stall(environment, consensus).is_none());
+        let leader = match leader_in_reach(consensus, is_repairing) {
+            Some(_) if self.progress.stall(environment, consensus).is_some() => None,
+            leader => leader,
+        };
         let reaches_leader = leader.is_some_and(|leader| leads || connections.is_connected(leader));
         let serves = reaches_leader && !storage.catch_up.is_far_behind(machine, self.leader.is_active());
 

@@ -177,7 +177,9 @@ impl Progress {
                 has_stepped_down: self.leader.has_stepped_down(awake),
             };
             environment.effects.send.push((peer, PeerMessage::Progress(report)));
-            environment.effects.send.extend((!leads).then_some((peer, PeerMessage::BulkPing)));
+            if !leads {
+                environment.effects.send.push((peer, PeerMessage::BulkPing));
+            }
         }
     }
 

@@ -297,7 +297,7 @@ impl BackgroundQueue {
         // A rollback of another decision must restore the very tables on which the branch is based.
         decider.working.save();
         let is_long = takes_long(decider.working.state(), decided.delta.as_deref().into_iter(), context.limits);
-        decider.report.announcement = decided.delta.clone().filter(|_| is_long);
+        decider.report.announcement = if is_long { decided.delta.clone() } else { None };
         let followers = (0, BTreeSet::new());
         Some((first, Box::new(Applying { decided, branch, is_long, began: context.awake, whole_at: None, followers })))
     }

@@ -145,7 +145,7 @@ impl Decider {
             match edit.expect("a delta that was just encoded is well formed") {
                 Edit::Grant { lease, ttl_milliseconds, owner } => {
                     self.deadlines.granted(lease, owner, ttl_milliseconds, awake);
-                    without_ttl = Some(lease).filter(|_| ttl_milliseconds == 0);
+                    without_ttl = (ttl_milliseconds == 0).then_some(lease);
                 }
                 Edit::Revoke { lease } => {
                     self.deadlines.forget(lease);

@@ -86,7 +86,7 @@ impl HistoryBound {
                 None
             };
             let has_age_limit = checks_ages && !limits.history_age.is_zero();
-            let too_old = has_age_limit.then(|| outlived(history, milliseconds(limits.history_age), now)).flatten();
+            let too_old = if has_age_limit { outlived(history, milliseconds(limits.history_age), now) } else { None };
 
             // Watchers read changes from committed states, so compaction stops at the committed revision.
             let revision = too_large.max(too_old).map(|revision| revision.min(context.committed.revision()));

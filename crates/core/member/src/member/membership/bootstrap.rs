@@ -118,10 +118,11 @@ impl Bootstrap {
         membership_state: &MembershipState,
     ) -> Option<String> {
         let is_restored = || crate::restored::is_marked(&crate::roster::Roster::of(consensus.raft().membership()));
-        self.backup
-            .as_ref()
-            .filter(|_| membership_state.is_founder(environment, consensus, machine) && !is_restored())
-            .cloned()
+        let backup = self.backup.as_ref()?;
+        if !membership_state.is_founder(environment, consensus, machine) || is_restored() {
+            return None;
+        }
+        Some(backup.clone())
     }
 
     /// The reason with which this member refuses other empty members. They may have no backup of their own, and would take its

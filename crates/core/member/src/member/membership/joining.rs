@@ -80,8 +80,11 @@ impl Joining {
         environment: &Environment,
         consensus: &Consensus,
     ) -> Option<JoinRequest> {
-        let member =
-            environment.options.own().filter(|_| environment.options.limits.auto_join && consensus.is_blank())?.clone();
+        if !environment.options.limits.auto_join || !consensus.is_blank() {
+            return None;
+        }
+
+        let member = environment.options.own()?.clone();
         let is_refused = !self.refused_by.is_empty();
         Some(JoinRequest { ensemble: environment.options.ensemble.clone(), member, is_refused })
     }
@@ -131,7 +134,7 @@ impl Joining {
 
     /// The reason why this member has not joined yet, for the status.
     pub(super) fn join_obstacle(&self, consensus: &Consensus) -> Option<String> {
-        self.reason.clone().filter(|_| consensus.is_blank())
+        if consensus.is_blank() { self.reason.clone() } else { None }
     }
 
     /// The next membership for a join request, or the reason why the request must wait.

@@ -275,11 +275,11 @@ impl MembershipState {
             return false;
         }
         let id = id_of(environment.options.id);
-        let advice = match environment.options.own().filter(|_| environment.options.limits.auto_join) {
-            Some(MemberAddress { name, .. }) => format!(
+        let advice = match environment.options.own() {
+            Some(MemberAddress { name, .. }) if environment.options.limits.auto_join => format!(
                 "Its data folder is kept. To join again, empty the folder; on Kubernetes, delete the claim data-{name} and the pod"
             ),
-            None => "To reuse the machine, empty the data folder, set `join = true` and add a new member".to_owned(),
+            _ => "To reuse the machine, empty the data folder, set `join = true` and add a new member".to_owned(),
         };
         environment.effects.retired =
             Some(format!("member {id} was removed from cluster {:?}. {advice}", environment.options.ensemble));

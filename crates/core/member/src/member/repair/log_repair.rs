@@ -315,9 +315,13 @@ impl LogRepair {
             return;
         }
 
-        let held = is_in_log.then(|| consensus.raft().entries_after(first.index.previous())).into_iter().flatten();
-        let wanted = held.take_while(|(index, entry)| *index <= last && entry.term == first.term);
-        let entries = first_entries(wanted.map(|(_, entry)| entry), environment.applied_per_turn());
+        let entries = if is_in_log {
+            let held = consensus.raft().entries_after(first.index.previous());
+            let wanted = held.take_while(|(index, entry)| *index <= last && entry.term == first.term);
+            first_entries(wanted.map(|(_, entry)| entry), environment.applied_per_turn())
+        } else {
+            Entries::none()
+        };
         environment.effects.send.push((peer, PeerMessage::Repair(RepairMessage::Entries { first, entries })));
     }
 

@@ -89,7 +89,7 @@ impl QuotaWarnings {
             let with_this_limit = all.iter().filter(|usage| usage.quota_bytes == Some(*limit));
             let limited = with_this_limit.max_by_key(|usage| (Some(usage.protocol) == protocol, usage.bytes));
             let is_shared = *limit == environment.quota.hard_bytes;
-            details.limited = limited.filter(|_| !is_shared).map(|usage| usage.name);
+            details.limited = if is_shared { None } else { limited.map(|usage| usage.name) };
             if details.limited.is_none() {
                 details.source = environment.quota.source;
             }

@@ -92,6 +92,8 @@ pub(in crate::member) fn describe_stall(
 /// contact with its leader. A new connection is not enough, because the peer may have restarted. Only a message that
 /// the peer sends as leader counts.
 pub(in crate::member) fn leader_in_reach(consensus: &Consensus, diverged: bool) -> Option<NodeId> {
-    let serves = !diverged && consensus.conflict().is_none();
-    consensus.soft_state().leader.filter(|_| serves && consensus.soft_state().role != Role::PreCandidate)
+    if diverged || consensus.conflict().is_some() || consensus.soft_state().role == Role::PreCandidate {
+        return None;
+    }
+    consensus.soft_state().leader
 }

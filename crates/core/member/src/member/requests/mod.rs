@@ -109,10 +109,10 @@ impl Requests {
 
     /// The leader, if requests should be sent to it now.
     pub(super) fn due_leader(&self, consensus: &Consensus, now: Now) -> Option<NodeId> {
-        consensus
-            .soft_state()
-            .leader
-            .filter(|_| self.forwarder.has_unsent() && now.monotonic() >= self.forward_again_at)
+        if !self.forwarder.has_unsent() || now.monotonic() < self.forward_again_at {
+            return None;
+        }
+        consensus.soft_state().leader
     }
 
     /// Takes the unsent requests when this member is the leader. Each has its number, and whether it is urgent.

@@ -143,14 +143,16 @@ impl CatchUp {
         }
 
         let covered = covered.clone();
-        for id in needing.into_iter().filter(|_| is_too_much) {
-            let name = environment.diary.name(id);
-            let line = format!(
-                "compacts log that {name} still needs: limits.catch_up_log_bytes = {limit} reached. Raise it, or \
-                 limits.transfer_bytes_per_second"
-            );
-            environment.diary.note(DiaryKind::Snapshot, line);
-            self.followers.remove(&id);
+        if is_too_much {
+            for id in needing {
+                let name = environment.diary.name(id);
+                let line = format!(
+                    "compacts log that {name} still needs: limits.catch_up_log_bytes = {limit} reached. Raise it, or \
+                     limits.transfer_bytes_per_second"
+                );
+                environment.diary.note(DiaryKind::Snapshot, line);
+                self.followers.remove(&id);
+            }
         }
         self.compact_now(consensus, covered);
     }

@@ -55,7 +55,7 @@ impl Unsaved {
         // A power of two, so that members with slightly different states agree.
         let turn_milliseconds = (self.state_bytes / SAVED_BYTES_PER_SECOND).next_power_of_two() * 1_000;
         let has_just_begun = unix_milliseconds % turn_milliseconds < turn_milliseconds / TURN_PART;
-        (unix_milliseconds / turn_milliseconds).checked_rem(members).filter(|_| has_just_begun)
+        if has_just_begun { (unix_milliseconds / turn_milliseconds).checked_rem(members) } else { None }
     }
 }
 

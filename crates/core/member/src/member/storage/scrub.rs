@@ -29,7 +29,7 @@ impl ScrubState {
     /// the member has an intact one again.
     pub(in crate::member) fn status(&self, base: Index, has_snapshot: bool) -> ScrubStatus {
         let unreadable = self.unreadable.iter().filter(|(index, _)| *index > base).map(|(_, description)| description);
-        let snapshot = self.snapshot.iter().filter(|_| !has_snapshot);
+        let snapshot = if has_snapshot { None } else { self.snapshot.as_ref() };
         let damaged = self.damaged.values().chain(unreadable).chain(snapshot).cloned().collect();
         ScrubStatus { damaged, ..self.totals.clone() }
     }

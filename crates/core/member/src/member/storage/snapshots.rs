@@ -329,7 +329,7 @@ impl SnapshotPlan {
     /// The last index of the snapshot that this member offers for log repairs. Zero if there is none, or if this
     /// member's state is under repair and its snapshot may be wrong.
     pub(in crate::member) fn snapshot_for_repairs(&self, is_repairing: bool) -> Index {
-        self.newest_index().filter(|_| !is_repairing).unwrap_or_default()
+        if is_repairing { Index::ZERO } else { self.newest_index().unwrap_or_default() }
     }
 
     /// Records that a peer waits for a snapshot of entry `above` or a later one.

@@ -53,7 +53,7 @@ impl IntactEntries {
                 }
                 ControlFlow::Continue(())
             })?;
-            let last = end.filter(|_| is_sealed).map(|end| end.last);
+            let last = if is_sealed { end.map(|end| end.last) } else { None };
             all.files.push(IndexedFile { file, places, last, is_superseded: false });
         }
         Ok(all)

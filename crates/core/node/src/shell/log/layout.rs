@@ -126,7 +126,7 @@ impl Layout {
 
     /// Registers a record that marks the entries up to `lost` as missing.
     pub(in crate::shell) fn add_missing(&mut self, sequence: Sequence, lost: LogId) {
-        self.missing = Some((sequence, lost)).filter(|_| self.mark.last < lost);
+        self.missing = (self.mark.last < lost).then_some((sequence, lost));
     }
 
     /// The last acknowledged entry, while the log has not reached it again.

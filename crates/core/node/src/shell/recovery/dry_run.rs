@@ -60,7 +60,10 @@ fn run(options: &Options, name: &str, protocols: &[Arc<dyn Protocol>]) -> Result
 
 /// `None` for a folder that the start would create.
 fn inspect(folder: &Path) -> Result<Option<Folder>, RecoveryError> {
-    Ok(folder.symlink_metadata().is_ok().then(|| Folder::inspect(folder)).transpose()?)
+    if folder.symlink_metadata().is_err() {
+        return Ok(None);
+    }
+    Ok(Some(Folder::inspect(folder)?))
 }
 
 /// Whether the error comes from a write, which a read-only folder refuses.

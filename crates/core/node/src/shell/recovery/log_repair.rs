@@ -124,7 +124,9 @@ impl LogRepair<'_> {
             append: Entries::none(),
         };
         let mut records = vec![encode_one(write)];
-        records.extend((covered < mark.last).then(|| encode_missing(mark.last)));
+        if covered < mark.last {
+            records.push(encode_missing(mark.last));
+        }
 
         let parts: Vec<[&[u8]; 1]> = records.iter().map(|record| [record.as_slice()]).collect();
         let appends: Vec<Append<'_>> = parts.iter().map(|parts| Append { group: GROUP, parts }).collect();

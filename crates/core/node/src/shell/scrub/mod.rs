@@ -113,9 +113,11 @@ impl Scrubber {
     /// Writes the identity file again if it is missing. No snapshot replaces it, and no member starts without it.
     fn restore_identity(&self) -> io::Result<()> {
         let file = self.log.join(identity::FILE);
-        let Some(content) = self.identity.as_ref().filter(|_| file.try_exists().is_ok_and(|exists| !exists)) else {
+        let Some(content) = &self.identity else { return Ok(()) };
+        let is_missing = file.try_exists().is_ok_and(|exists| !exists);
+        if !is_missing {
             return Ok(());
-        };
+        }
 
         let unfinished = self.log.join(format!("{}{}", identity::FILE, replace::SUFFIX));
         let mut written = File::create(&unfinished)?;

@@ -238,8 +238,12 @@ impl DamagedSegments {
     pub fn due_events(&mut self) -> Vec<Event> {
         let due = self.checks.is_multiple_of(REPORT_EVERY_CHECKS);
         self.checks += 1;
-        let report = self.segments.values().filter(|_| due);
-        report
+        if !due {
+            return Vec::new();
+        }
+
+        self.segments
+            .values()
             .map(|(file, what)| Event::CorruptionFound(Corruption::Segment { file: file.clone(), what: what.clone() }))
             .collect()
     }

@@ -67,7 +67,9 @@ fn progress(language: Language, member: &str, snapshot: &Snapshot) -> Markup {
     };
     let mut rows = vec![(members::STATE, condition)];
     let age = Duration::from_millis(snapshot.now.saturating_sub(backup.unix_milliseconds));
-    rows.extend((backup.reached > 0).then(|| (words::LAST_WRITE, ago(language, age))));
+    if backup.reached > 0 {
+        rows.push((words::LAST_WRITE, ago(language, age)));
+    }
     rows.push((words::FAILURES, html! { (count(backup.failures)) }));
     facts(rows.into_iter().map(|(label, value)| (language.of(label), value)))
 }

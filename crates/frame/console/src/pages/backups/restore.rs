@@ -100,8 +100,9 @@ pub(super) fn answer(language: Language, query: &Query, archives: &[(&str, &Arch
     let archive = archives.iter().find(|(name, _)| *name == member).map(|(_, archive)| *archive);
     let all = archive.and_then(|archive| archive.content.as_ref()).into_iter().flat_map(|content| &content.spans);
     let spans: Vec<&Span> = all.filter(|span| query.text("cluster").is_none_or(|id| id == span.ensemble_id)).collect();
-    let Some(archive) = archive.filter(|_| !spans.is_empty()) else {
-        return refusal(&words::no_backup(language, &member), Markup::default());
+    let archive = match archive {
+        Some(archive) if !spans.is_empty() => archive,
+        _ => return refusal(&words::no_backup(language, &member), Markup::default()),
     };
 
     let held = spans.iter().filter_map(|span| Some((span, wanted.argument(span)?)));

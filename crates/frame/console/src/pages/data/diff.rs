@@ -92,10 +92,14 @@ impl Diff {
         let is_equal = tag == DiffTag::Equal;
         let is_paired = old.len() == new.len();
         let removed = old.iter().enumerate().map(|(at, line)| {
-            (Some(first.0 + at), is_equal.then_some(first.1 + at), *line, new.get(at).filter(|_| is_paired))
+            let partner = if is_paired { new.get(at) } else { None };
+            (Some(first.0 + at), is_equal.then_some(first.1 + at), *line, partner)
         });
-        let added = new.iter().enumerate().filter(|_| !is_equal);
-        let added = added.map(|(at, line)| (None, Some(first.1 + at), *line, old.get(at).filter(|_| is_paired)));
+        let added: &[&[u8]] = if is_equal { &[] } else { new };
+        let added = added.iter().enumerate().map(|(at, line)| {
+            let partner = if is_paired { old.get(at) } else { None };
+            (None, Some(first.1 + at), *line, partner)
+        });
 
         for (old, new, line, partner) in removed.chain(added) {
             if self.is_full() {

@@ -333,7 +333,7 @@ impl<'a> Editor<'a> {
         };
 
         // A new item keeps its field for the name, and never replaces the item that has this name.
-        let expected = expected.filter(|_| self.folder.is_none());
+        let expected = if self.folder.is_some() { None } else { expected };
         let editor = Editor { expected, ..self.clone() };
         let content = html! {
             (html::notice(Tone::Warning, html! { p id="conflict" role="alert" { (place.say(sentence)) } }))

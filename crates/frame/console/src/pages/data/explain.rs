@@ -37,7 +37,11 @@ pub(super) async fn timeline_of_missing(place: &Place, caller: &Caller, name: &[
 
 /// The subject of an item, if the user may have it explained. The role reader gets any subject from `conclave why` too.
 pub(super) fn subject<'a>(place: &Place, entry: &'a Entry) -> Option<&'a str> {
-    entry.subject.as_deref().filter(|_| !entry.is_subject_hidden || place.context().allows(Need::Reader))
+    let subject = entry.subject.as_deref()?;
+    if entry.is_subject_hidden && !place.context().allows(Need::Reader) {
+        return None;
+    }
+    Some(subject)
 }
 
 async fn explanation(protocol: &Protocol, subject: &str) -> Result<Markup, Refusal> {

@@ -111,8 +111,9 @@ async fn child_button(place: &Place, caller: &Caller, name: &[u8]) -> Markup {
 }
 
 fn tools(place: &Place, name: &[u8], entry: &Entry) -> Markup {
+    let children = if entry.is_parent { place.folder_of_children(name) } else { None };
     html! {
-        @if let Some(folder) = place.folder_of_children(name).filter(|_| entry.is_parent) {
+        @if let Some(folder) = children {
             (place.button("children", &place.folder_link("data", &folder), words::CHILDREN))
         }
         @if place.may_change() && entry.can_put { (place.button("edit", &place.item_link("edit", name), words::EDIT)) }
@@ -123,8 +124,11 @@ fn tools(place: &Place, name: &[u8], entry: &Entry) -> Markup {
 }
 
 fn actions(place: &Place, name: &[u8], actions: &[Action]) -> Markup {
+    if !place.may_change() {
+        return html! {};
+    }
     html! {
-        @for action in actions.iter().filter(|_| place.may_change()) {
+        @for action in actions {
             a.button data-action=(action.name) href=(action_link(place, "action", name, action)) { (place.say(action.title)) }
         }
     }

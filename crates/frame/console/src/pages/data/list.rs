@@ -77,7 +77,7 @@ pub(super) async fn show(context: Context) -> Answer {
     let query = &place.context().query;
     let read = query.number::<u64>("read").unwrap_or(0).saturating_add(listing.rows_read);
     let next = listing.next.as_ref().map(|next| list.link().with("start", next).with("read", read.to_string()));
-    let goes_on = next.as_ref().filter(|_| listing.rows.is_empty() && query.bytes("stop").is_none());
+    let goes_on = if listing.rows.is_empty() && query.bytes("stop").is_none() { next.as_ref() } else { None };
     let body = html! {
         (html::heading(list.title(), list.tools(&caller, &offers)))
         @if let Some(top) = &top { (choices::top_folders(&place, top, list.folder, |folder| list.link_in(folder))) }
@@ -114,7 +114,7 @@ impl<'a> List<'a> {
         let mode = Mode::ALL.into_iter().find(|mode| query.text("mode") == Some(mode.texts().0));
         let with_deleted = place.collection.lists_deleted && query.bytes("deleted").is_some();
         let filter = place.collection.filters.iter().find(|filter| query.text("filter") == Some(filter.name)).copied();
-        let newest_by = place.collection.time_field.filter(|_| query.text("sort") == Some(NEWEST));
+        let newest_by = if query.text("sort") == Some(NEWEST) { place.collection.time_field } else { None };
         Ok(List {
             place,
             folder: place.folder()?,
@@ -270,7 +270,7 @@ impl<'a> List<'a> {
             (None, _) => place.item_link("item", name),
         };
         // A search from the top finds items of all top folders.
-        let top = place.split_top(shown).filter(|_| self.folder.is_empty() && row.kind != RowKind::Folder);
+        let top = if self.folder.is_empty() && row.kind != RowKind::Folder { place.split_top(shown) } else { None };
         let shown = top.as_ref().map_or(shown, |(_, rest)| rest);
         html! {
             @if let Some((top, _)) = &top { span.top-folder { (html::text(top)) } " " }
@@ -282,8 +282,10 @@ impl<'a> List<'a> {
 
     /// The link to the children of an item.
     fn children(&self, row: &Row) -> Markup {
-        let folder = self.place.folder_of_children(&row.name).filter(|_| row.kind == RowKind::Parent);
-        let Some(folder) = folder else { return html! {} };
+        if row.kind != RowKind::Parent {
+            return html! {};
+        }
+        let Some(folder) = self.place.folder_of_children(&row.name) else { return html! {} };
         html! { a.children href=(self.folder_link(&folder)) { (self.place.say(words::CHILDREN)) } }
     }
 

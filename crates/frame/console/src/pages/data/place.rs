@@ -180,7 +180,10 @@ impl Place {
 
     /// The folder that holds the children of an item, unless it is too long for a link.
     pub(super) fn folder_of_children(&self, name: &[u8]) -> Option<Vec<u8>> {
-        let separator = self.collection.separator.filter(|_| name.len() < NAME_BYTES_MAX)?;
+        if name.len() >= NAME_BYTES_MAX {
+            return None;
+        }
+        let separator = self.collection.separator?;
         Some([name.strip_suffix(&[separator]).unwrap_or(name), &[separator]].concat())
     }
 
@@ -195,7 +198,8 @@ impl Place {
         let top = name.split_inclusive(|byte| Some(*byte) == self.collection.separator).next();
         let top = top.filter(|top| top.len() <= NAME_BYTES_MAX && top.last() == self.collection.separator.as_ref());
         let lists = self.protocol.open_lists(&*self.browser).into_iter().map(|other| {
-            let top = top.filter(|_| other.top_folders.is_some() && other.top_folders == self.collection.top_folders);
+            let is_same_kind = other.top_folders.is_some() && other.top_folders == self.collection.top_folders;
+            let top = if is_same_kind { top } else { None };
             let link = self.protocol.link("data").with("collection", other.name).with_some("folder", top);
             (link, self.say(other.title).to_owned(), other.name == self.collection.name)
         });

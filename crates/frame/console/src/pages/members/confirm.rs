@@ -118,7 +118,9 @@ pub(super) fn effects(language: Language, request: &Request, preview: &Preview, 
         Order::Add { learner: true, .. } => notes.push(words::stays_learner(language, member)),
         Order::Remove { .. } => {
             notes.push(words::stops(language, member));
-            warnings.extend((member == own).then(|| say(words::OWN_MEMBER)));
+            if member == own {
+                warnings.push(say(words::OWN_MEMBER));
+            }
         }
         Order::Lead { .. } => {
             let voters = || status.members.iter().filter(|voter| voter.voter);
@@ -129,7 +131,9 @@ pub(super) fn effects(language: Language, request: &Request, preview: &Preview, 
         Order::Promote { .. } | Order::Update { .. } => {}
     }
 
-    notes.extend(preview.changes_leader.then(|| say(words::NEW_LEADER)));
+    if preview.changes_leader {
+        notes.push(say(words::NEW_LEADER));
+    }
     warnings.extend(after.voters.iter().filter_map(|(voter, progress)| match progress {
         Progress::CaughtUp => None,
         Progress::DiskFull => Some(overview::disk_full(language, voter)),
@@ -139,10 +143,16 @@ pub(super) fn effects(language: Language, request: &Request, preview: &Preview, 
 
     let voters = after.voters.len();
     if voters != preview.before.voters.len() {
-        warnings.extend((after.margin() == Some(0)).then(|| say(words::NO_MARGIN)));
-        notes.extend(voters.is_multiple_of(2).then(|| words::even(language, voters, voters.saturating_sub(1))));
+        if after.margin() == Some(0) {
+            warnings.push(say(words::NO_MARGIN));
+        }
+        if voters.is_multiple_of(2) {
+            notes.push(words::even(language, voters, voters.saturating_sub(1)));
+        }
     }
-    warnings.extend(preview.is_lag_unknown.then(|| say(words::LAG_UNKNOWN)));
+    if preview.is_lag_unknown {
+        warnings.push(say(words::LAG_UNKNOWN));
+    }
 
     html! {
         div id="effects" {

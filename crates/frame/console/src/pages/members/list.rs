@@ -34,7 +34,8 @@ pub(super) async fn show(context: Context) -> Answer {
     let members = context.admin().members().ok_or(Refusal::Starting)?;
     let may_change = context.may_change(None);
     let input = Input { language, members: &members, snapshot: &snapshot, status: status(&snapshot)?, may_change };
-    let done = Kind::named(context.query.text("done")).zip(context.query.text("member")).filter(|_| may_change);
+    let done =
+        if may_change { Kind::named(context.query.text("done")).zip(context.query.text("member")) } else { None };
     let add =
         html! { @if may_change { a.button id="add" href=(Link::to("member-add")) { (language.of(words::ADD)) } } };
     let body = html! {

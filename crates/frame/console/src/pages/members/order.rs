@@ -77,8 +77,9 @@ impl Request {
     pub(super) fn read(language: Language, query: &Query, protocols: &[&str]) -> Result<Request, String> {
         let kind = Kind::named(query.text("order")).ok_or(language.of(words::INVALID_ORDER))?;
         let is_given = |field: &str| query.bytes(field).is_some_and(|value| !value.trim_ascii().is_empty());
-        let required = |field: &str| {
-            query.text(field).filter(|_| is_given(field)).ok_or_else(|| words::invalid_text(language, field))
+        let required = |field: &str| match query.text(field) {
+            Some(text) if is_given(field) => Ok(text),
+            _ => Err(words::invalid_text(language, field)),
         };
 
         // The name of a listed member may have blanks at its ends.

@@ -52,7 +52,7 @@ fn cells(input: &Input<'_>, place: usize, member: &MemberState) -> [Markup; 11] 
     let round_trip = snapshot.current().and_then(|current| current.host.as_ref()?.round_trip_microseconds.get(name));
     let span =
         |microseconds: Option<u64>| microseconds.map(|span| text(duration(language, Duration::from_micros(span))));
-    let started = host.filter(|_| member.silence.is_none()).map(|host| host.started_unix_milliseconds);
+    let started = if member.silence.is_some() { None } else { host.map(|host| host.started_unix_milliseconds) };
     let zone = host.and_then(|host| host.zones.get(name));
 
     let cells = [

@@ -172,9 +172,9 @@ fn of_protocol(input: &Input<'_>, open: &OpenProblem) -> Task {
     let component = open.protocol.as_deref().and_then(|protocol| input.component(protocol));
     let label = component.and_then(|component| component.labels.problem(&problem.kind));
     // A problem's own English text may have more details than its label.
-    let (text, advice) = match label.filter(|_| language != Language::English) {
-        Some(label) => (language.of(label.text), language.of(label.advice)),
-        None => (problem.text.as_str(), problem.advice.as_str()),
+    let (text, advice) = match label {
+        Some(label) if language != Language::English => (language.of(label.text), language.of(label.advice)),
+        _ => (problem.text.as_str(), problem.advice.as_str()),
     };
     let mut sentence = words::cases(language, text, problem.count);
     if !open.members.is_empty() {
@@ -182,7 +182,9 @@ fn of_protocol(input: &Input<'_>, open: &OpenProblem) -> Task {
     }
     let mut task = Task::new(problem.severity.into(), sentence, advice);
     task.is_of_users = open.protocol.is_some() && !problem.is_of_cluster;
-    if let Some(component) = component.filter(|_| input.shows_names) {
+    if input.shows_names
+        && let Some(component) = component
+    {
         let linked = |subject: &String| (subject.clone(), timeline::link(component.name, subject));
         task.subjects = problem.subjects.iter().map(linked).collect();
         task.page = Some(Link::to("data").with("protocol", component.name));

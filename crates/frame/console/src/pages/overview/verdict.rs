@@ -58,7 +58,8 @@ fn voters(report: &Report) -> (usize, usize) {
 
 fn detail(input: &Input<'_>, current: &Report) -> String {
     let Input { language, snapshot, .. } = *input;
-    let Some(leader) = current.leader.as_ref().filter(|_| current.can_read) else {
+    let leader = if current.can_read { current.leader.as_ref() } else { None };
+    let Some(leader) = leader else {
         let (voters, connected) = voters(current);
         let contact = words::in_contact(language, &current.name, connected, voters, voters / 2 + 1);
         return [contact, words::as_of(language, current.revision, current.term)].join(language.pick(" ", ""));

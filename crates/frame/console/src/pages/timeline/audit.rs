@@ -48,7 +48,7 @@ pub(super) fn gather(found: &mut Found, answers: &[MemberAnswer<AuditReport>], f
 
 fn is_chosen(line: &AdminLine, member: &str, filter: &Filter) -> bool {
     // A change through the console has its protocol as the first subject.
-    let base = line.subjects.first().filter(|_| line.protocol == "console");
+    let base = if line.protocol == "console" { line.subjects.first() } else { None };
     let texts = [&line.protocol, &line.user, &line.address, &line.operation, &line.outcome];
     let texts: Vec<&str> = texts.into_iter().chain(&line.subjects).map(String::as_str).chain([member]).collect();
     // The admin address names only the route of a backup.

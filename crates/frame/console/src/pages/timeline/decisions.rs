@@ -126,7 +126,10 @@ pub(super) fn gather(found: &mut Found, admin: &Admin, member: &Handle, access: 
 
 /// Adds the answer of `conclave why`, if the search is a subject of the chosen source.
 fn explain(found: &mut Found, admin: &Admin, view: &View, logs: &[Log], filter: &Filter) {
-    let Some(source) = filter.source.as_deref().filter(|_| !filter.text.is_empty()) else { return };
+    if filter.text.is_empty() {
+        return;
+    }
+    let Some(source) = filter.source.as_deref() else { return };
     // During a load, the tables do not fit together.
     if logs.iter().any(|log| generation(view, log.protocol).is_none()) {
         return;

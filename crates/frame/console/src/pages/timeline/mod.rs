@@ -122,12 +122,16 @@ async fn show(context: Context) -> Answer {
         found.gaps.push(language.of(words::STARTING).to_owned());
     }
     if !is_only(MEMBERS) && !is_only(AUDIT) {
-        hidden.extend((!context.allows(Need::Reader)).then_some(words::NEEDS_READER));
+        if !context.allows(Need::Reader) {
+            hidden.push(words::NEEDS_READER);
+        }
         found = with_decisions(&context, &filter, found).await?;
     }
 
     if context.role() < Role::Operator {
-        hidden.extend(filter.has(AUDIT).then_some(words::NEEDS_OPERATOR));
+        if filter.has(AUDIT) {
+            hidden.push(words::NEEDS_OPERATOR);
+        }
     } else if !is_only(MEMBERS) && admin.handle().is_some() {
         let own = Arc::clone(admin);
         let answers = context.console.audit.of_all(&context, "/audit", async move { Some(AuditReport::of(&own)) });
@@ -179,7 +183,11 @@ async fn with_decisions(context: &Context, filter: &Filter, mut found: Found) ->
     let language = context.language;
     let access = Access::of(context);
     let admin = Arc::clone(context.admin());
-    let Some(member) = admin.handle().filter(|_| !access.is_none()).cloned() else { return Ok(found) };
+    if access.is_none() {
+        return Ok(found);
+    }
+    let Some(member) = admin.handle().cloned() else { return Ok(found) };
+
     if !member.has_caught_up() || member.status().leader.is_none() {
         found.gaps.push(language.of(words::OUTDATED).to_owned());
     }

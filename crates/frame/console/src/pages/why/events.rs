@@ -137,11 +137,19 @@ fn row(language: Language, group: &EventGroup) -> Markup {
     let told = sentences::entry(language, entry);
     let votes = sentences::votes(language, &entry.facts);
     let conditions = sentences::condition_list(language, &entry.facts);
+
     let mut details = Vec::new();
-    details.extend((told != entry.text).then(|| (words::DIARY_LINE, html! { span lang="en" { (text(&entry.text)) } })));
-    details.extend((!votes.is_empty()).then(|| (words::VOTES, text(&votes))));
-    let listed = html! { @for condition in &conditions { div { (text(condition)) } } };
-    details.extend((!conditions.is_empty()).then_some((words::CONDITIONS, listed)));
+    if told != entry.text {
+        details.push((words::DIARY_LINE, html! { span lang="en" { (text(&entry.text)) } }));
+    }
+    if !votes.is_empty() {
+        details.push((words::VOTES, text(&votes)));
+    }
+    if !conditions.is_empty() {
+        let listed = html! { @for condition in &conditions { div { (text(condition)) } } };
+        details.push((words::CONDITIONS, listed));
+    }
+
     let line = html! {
         time { (time_of_day(Zone::current().shift(entry.unix_milliseconds))) }
         (text(group.members.join(", ")))

@@ -174,7 +174,8 @@ impl<K: Ord + Clone> Detector<K> {
             };
 
             let trigger = examination.trigger;
-            let finding = match (examination.stage, mass_loss.filter(|_| trigger == Trigger::Disconnected)) {
+            let mass_loss = if trigger == Trigger::Disconnected { mass_loss } else { None };
+            let finding = match (examination.stage, mass_loss) {
                 (Stage::Probing(_) | Stage::Concluded(Finding::Inconclusive), _) => Finding::Inconclusive,
                 (_, Some(finding)) | (Stage::Concluded(finding), None) => finding,
                 (Stage::Pausing, None) => {
@@ -241,7 +242,7 @@ impl ProbeRound {
         let unconfirmed = self.testimony.as_ref().filter(|testimony| !testimony.is_confirmed);
         let is_disputed = unconfirmed.is_some_and(|testimony| !testimony.dissenting.is_empty());
         let retries = if unconfirmed.is_some() { WITNESS_RETRIES } else { 0 };
-        let series = series(policy, result.outcome).filter(|_| !is_disputed);
+        let series = if is_disputed { None } else { series(policy, result.outcome) };
         self.last = Some(result);
         (self.stage, self.due) = match series {
             Some((length, finding)) if self.repeats >= length && unconfirmed.is_none() => {

@@ -112,7 +112,7 @@ impl<K: Ord + Clone + Send + Sync + 'static> FailureDetector<K> {
         let mut verdicts = JoinSet::<()>::new();
         loop {
             while probes.try_join_next().or_else(|| verdicts.try_join_next()).is_some() {}
-            let due = self.lock().next_due().filter(|_| probes.len() < PROBES_MAX);
+            let due = if probes.len() < PROBES_MAX { self.lock().next_due() } else { None };
             if due.is_none_or(|due| due > Instant::now()) {
                 tokio::select! {
                     () = self.0.began.notified() => {}
@@ -136,9 +136,11 @@ impl<K: Ord + Clone + Send + Sync + 'static> FailureDetector<K> {
                     Action::Probe(probe) => probes.spawn(async move {
                         let result = monitor.probe(&probe).await;
                         let is_decisive = detector.lock().is_decisive(&probe, result.outcome);
-                        let testimony = match monitor.witnesses(&probe.key).filter(|_| is_decisive) {
-                            Some((witnesses, subject)) => Some(witnesses.confirm(&subject, result.outcome).await),
-                            None => None,
+                        let testimony = match monitor.witnesses(&probe.key) {
+                            Some((witnesses, subject)) if is_decisive => {
+                                Some(witnesses.confirm(&subject, result.outcome).await)
+                            }
+                            _ => None,
                         };
                         detector.lock().probed(&probe, result, testimony, Instant::now());
                     }),

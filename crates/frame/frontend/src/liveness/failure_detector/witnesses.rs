@@ -125,7 +125,8 @@ impl Witnesses {
             }
             self.member.set_unreached(self.topic.protocol, spots.subjects());
 
-            if let Some((to, subject)) = spots.successor(count_blind_spots(&self.member)).filter(|_| leads)
+            if let Some((to, subject)) = spots.successor(count_blind_spots(&self.member))
+                && leads
                 && let Some(successor) = status.member(to)
             {
                 let name = &successor.name;
@@ -175,6 +176,6 @@ fn can_replace(status: &Status, other: NodeId) -> bool {
 pub fn leader_cannot_reach(member: &Handle, protocol: ProtocolId) -> Problem {
     let text = "brokers or servers that other members reach, but not the leader";
     let advice = "Check the leader's network and firewall, or run `conclave member lead`.";
-    let subjects = member.unreached().remove(&protocol).filter(|_| member.status().role == MemberRole::Leader);
+    let subjects = if member.status().role == MemberRole::Leader { member.unreached().remove(&protocol) } else { None };
     Problem::warning("leader_cannot_reach", text, advice).with_count(subjects.unwrap_or_default().len() as u64).local()
 }

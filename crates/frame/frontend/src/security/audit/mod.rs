@@ -92,7 +92,10 @@ impl Audit {
 
     /// A request on a connection of this thread's protocol, by the connection's user.
     pub fn of_meter(kind: Kind, meter: &Meter) -> Audit {
-        let Some(scope) = is_on(kind).then(Scope::current).flatten() else { return Audit(None) };
+        if !is_on(kind) {
+            return Audit(None);
+        }
+        let Some(scope) = Scope::current() else { return Audit(None) };
         Audit::new(kind, scope.name, &meter.address).user(meter.user().unwrap_or_default())
     }
 

@@ -148,7 +148,9 @@ pub(super) fn text(name: &[u8]) -> String {
     for chunk in name[..name.len().min(TEXT_BYTES_MAX)].utf8_chunks() {
         let _ = write!(text, "{}{}", chunk.valid(), chunk.invalid().escape_ascii());
     }
-    text.extend((name.len() > TEXT_BYTES_MAX).then_some('…'));
+    if name.len() > TEXT_BYTES_MAX {
+        text.push('…');
+    }
     text
 }
 

@@ -140,7 +140,10 @@ impl<'a> Scan<'a> {
         }
         // A separator in the prefix makes no folder: the user has typed a path.
         let rest = &name[self.prefix.len()..];
-        let end = separator.filter(|_| self.query.has_folders()).and_then(|separator| memchr::memchr(separator, rest));
+        let end = match separator {
+            Some(separator) if self.query.has_folders() => memchr::memchr(separator, rest),
+            _ => None,
+        };
         let Some(end) = end else {
             return if self.offer_at(name, name, value, describe).is_break() { Step::Stop } else { Step::Next };
         };

@@ -272,7 +272,9 @@ impl<S: Storage> LogWriter<S> {
                 if let Some(base) = piece.write.base {
                     self.pending_purge = Some(base.last.index);
                 }
-                written = Some(piece.write.ticket).filter(|_| piece.last).or(written);
+                if piece.last {
+                    written = Some(piece.write.ticket);
+                }
             }
             self.remove_set_aside();
         }

@@ -197,7 +197,8 @@ impl<S: Storage> Snapshots<S> {
         let newest = self.names()?.pop();
         let mut others = complete(&mut self.storage)?;
         others.retain(|name| Some(name) != newest.as_ref());
-        if let Some(newest) = newest.filter(|_| !others.is_empty())
+        if let Some(newest) = newest
+            && !others.is_empty()
             && self.is_intact(&newest)
         {
             obsolete.append(&mut others);
@@ -421,7 +422,10 @@ impl<S: Storage> Snapshots<S> {
         // During a transfer no file becomes the spare, because the sender may still read it.
         let oldest = kept.drain(..kept.len().saturating_sub(keep)).next_back();
         self.expected.clone_from(&kept);
-        if let Some(oldest) = oldest.filter(|_| keep == KEEP && Arc::strong_count(&self.sent) == 1) {
+        if let Some(oldest) = oldest
+            && keep == KEEP
+            && Arc::strong_count(&self.sent) == 1
+        {
             self.storage.rename(&oldest, SPARE)?;
             crash_site("snapshot.after-dropping-the-oldest");
         }

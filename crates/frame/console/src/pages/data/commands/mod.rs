@@ -235,7 +235,10 @@ fn not_found(name: &[u8]) -> Failure {
 async fn get(place: &Place, name: Vec<u8>) -> Result<Item, Failure> {
     let caller = if place.collection.has_values { place.value_caller()? } else { place.caller()? };
     let entry = place.find(&caller, &name).await?.ok_or_else(|| not_found(&name))?;
-    let value = entry.value.filter(|_| place.may_read_values()).map(Binary);
+    let value = match entry.value {
+        Some(value) if place.may_read_values() => Some(Binary(value)),
+        _ => None,
+    };
     Ok(Item {
         name: name.into(),
         kind: if entry.is_parent { Kind::Parent } else { Kind::Item },
@@ -288,9 +291,13 @@ async fn delete(place: &Place, name: Vec<u8>) -> Result<(), Failure> {
 
 /// The name with a separator at its end. The top is never deleted.
 fn folder_of(place: &Place, mut name: Vec<u8>) -> Result<Vec<u8>, Failure> {
-    let separator = place.collection.separator.filter(|_| place.collection.can_delete_folders && !name.is_empty());
-    let separator = separator.ok_or_else(|| BrowseError::unsupported("deleting this folder"))?;
-    name.extend(Some(separator).filter(|separator| name.last() != Some(separator)));
+    let separator = match place.collection.separator {
+        Some(separator) if place.collection.can_delete_folders && !name.is_empty() => separator,
+        _ => return Err(BrowseError::unsupported("deleting this folder").into()),
+    };
+    if name.last() != Some(&separator) {
+        name.push(separator);
+    }
     Ok(name)
 }
 

@@ -298,7 +298,7 @@ fn check_properties(text: &str) -> Result<(), Finding> {
             };
         }
 
-        if let Some((line, _)) = escape.filter(|_| !is_joined) {
+        if !is_joined && let Some((line, _)) = escape {
             return Err(Finding { line, fault: Fault::UnicodeEscape });
         }
     }

@@ -53,7 +53,9 @@ impl Document {
             Event::Start(tag) | Event::Empty(tag) => {
                 self.check_tag(tag)?;
                 self.has_root = true;
-                self.open.extend(matches!(event, Event::Start(_)).then_some(start));
+                if matches!(event, Event::Start(_)) {
+                    self.open.push(start);
+                }
             }
             Event::End(_) => drop(self.open.pop()),
             Event::Text(text) if is_outside && !text.trim_ascii().is_empty() => return Err(Fault::OneRoot),

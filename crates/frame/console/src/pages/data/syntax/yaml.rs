@@ -145,9 +145,8 @@ impl<'a> Walk<'a> {
         self.follows_plain_scalar = is_plain;
 
         // The span of a quoted scalar goes on after its last quote.
-        let quote = self.step(span.end).filter(|first| matches!(first, '"' | '\''));
-        let quote = quote
-            .filter(|_| matches!(event, Event::Scalar(_, ScalarStyle::SingleQuoted | ScalarStyle::DoubleQuoted, ..)));
+        let is_quoted = matches!(event, Event::Scalar(_, ScalarStyle::SingleQuoted | ScalarStyle::DoubleQuoted, ..));
+        let quote = self.step(span.end).filter(|first| is_quoted && matches!(first, '"' | '\''));
         while let Some(character) = self.step(span.end) {
             let escapes = (quote, character) == (Some('"'), '\\')
                 || ((quote, character) == (Some('\''), '\'') && self.rest.peek() == Some(&'\''));
@@ -207,7 +206,11 @@ impl<'a> Walk<'a> {
             return if *is_merging && is_scalar { Err(Fault::MergedScalar) } else { Ok(()) };
         }
         *is_merging = scalar == Some(("<<", true));
-        let Some((key, is_plain)) = scalar.filter(|_| !*is_merging) else { return Ok(()) };
+        if *is_merging {
+            return Ok(());
+        }
+
+        let Some((key, is_plain)) = scalar else { return Ok(()) };
         let is_typed = key.parse::<f64>().is_ok() || ["true", "false", "yes", "no", "on", "off", "null"].contains(&key);
         if keys.insert((key.to_owned(), !(is_plain && is_typed))) {
             Ok(())

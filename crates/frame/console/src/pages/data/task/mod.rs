@@ -275,7 +275,7 @@ impl<'a> Step<'a> {
     /// That hash at the time when the user opened the form which has sent this request.
     fn opened_values(&self) -> Option<String> {
         let context = self.place.context();
-        context.query.text(OPENED).filter(|_| context.method == Method::POST).map(str::to_owned)
+        if context.method == Method::POST { context.query.text(OPENED).map(str::to_owned) } else { None }
     }
 
     /// The form keeps the user's inputs, unless the user lacks the right.
@@ -316,7 +316,9 @@ impl<'a> Step<'a> {
 
     async fn finish(&self, mut result: TaskResult, deletion: Deletion) -> Answer {
         let place = self.place;
-        if let Some((name, bytes)) = result.file.take().filter(|_| result.failure.is_none()) {
+        if let Some((name, bytes)) = result.file.take()
+            && result.failure.is_none()
+        {
             return Ok(item::attachment(name.as_bytes(), bytes));
         }
         let next = match &result.next {
