@@ -34,8 +34,8 @@ pub(crate) enum Refusal {
     Usage(String),
     #[error("the certificate of {0} has a critical extension that is not supported")]
     Extension(String),
-    #[error("the certificate of {0} is signed by an unknown CA: {1}")]
-    Issuer(String, String),
+    #[error("the certificate of {client} is signed by an unknown CA: {issuer}")]
+    Issuer { client: String, issuer: String },
 }
 
 /// rustls shows errors of others only by their `Debug`.
@@ -84,7 +84,7 @@ pub(crate) fn verify(
     if search.leads_to_authority(&[&client], &mut 0) {
         return Ok(());
     }
-    Err(Refusal::Issuer(client.name(), shown(client.parts.issuer())))
+    Err(Refusal::Issuer { client: client.name(), issuer: shown(client.parts.issuer()) })
 }
 
 /// A name as text, cut off where it is very long.

@@ -76,7 +76,7 @@ impl ClientCertVerifier for ClientVerifier {
         let Err(refusal) = chain::verify(&self.authorities, client, others, now, self.algorithms.all) else {
             return Ok(ClientCertVerified::assertion());
         };
-        if matches!(refusal, Refusal::Issuer(..))
+        if matches!(refusal, Refusal::Issuer { .. })
             && let Some(out_of_date) = self.signing.out_of_date(client, others, now)
         {
             return Err(out_of_date.into());

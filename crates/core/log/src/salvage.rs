@@ -137,12 +137,20 @@ fn read<'a, S: Storage>(
     Ok(Some(OpenSegment { header, window: Window::new(disk, file, header.size.min(length)) }))
 }
 
+/// The fields of a segment's header that join it to the segment before.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct SegmentStart {
+    generation: u64,
+    first: u64,
+    previous: u32,
+}
+
 /// The state of a salvage after the segments that it has read so far.
 #[derive(Default)]
 struct Scan {
     oldest: u64,
-    /// The generation, first sequence and previous checksum that the next segment's header must have.
-    due: Option<(u64, u64, u32)>,
+    /// The values that the next segment's header must have.
+    due: Option<SegmentStart>,
     /// The latest segment ends with a mark.
     ended: bool,
     /// The latest segment ends with a seal, so another must follow.
@@ -198,9 +206,10 @@ impl Scan {
             return Ok(());
         }
 
+        let start = SegmentStart { generation, first: header.first, previous: header.previous };
         let expected = match self.due {
-            Some(due) => due == (generation, header.first, header.previous),
-            None if self.oldest == 1 => (generation, header.first, header.previous) == (1, 1, 0),
+            Some(due) => start == due,
+            None if self.oldest == 1 => start == SegmentStart { generation: 1, first: 1, previous: 0 },
             None => generation == self.oldest,
         };
         if !expected || self.ended {
@@ -211,7 +220,7 @@ impl Scan {
         // A failing disk may return less on this second pass. So continue with this pass's result, which matches the
         // visited records.
         let outline = Outline::read(&mut window, header, &mut |link| self.visit_record(link, visit))?;
-        self.due = Some((generation + 1, outline.next, outline.chain));
+        self.due = Some(SegmentStart { generation: generation + 1, first: outline.next, previous: outline.chain });
         self.ended = false;
         self.sealed = outline.stop == Stop::Sealed;
         self.mark = None;
@@ -235,7 +244,7 @@ impl Scan {
     /// Whether this is the empty segment of a roll that crashed before its seal. The log then ends in the previous one.
     fn is_premature(&self, outline: &Outline) -> bool {
         let SegmentHeader { generation, first, .. } = outline.header;
-        let after_seal = self.due.map(|(due, next, _)| (due, next + 1));
+        let after_seal = self.due.map(|due| (due.generation, due.first + 1));
         !self.sealed && !outline.is_used() && after_seal == Some((generation, first))
     }
 
@@ -286,7 +295,11 @@ impl Scan {
                 }
                 self.ended = false;
                 // The damage precedes this record, so the next segment can continue from here without a gap.
-                self.due = Some((header.generation + 1, found.sequence + 1, checksum));
+                self.due = Some(SegmentStart {
+                    generation: header.generation + 1,
+                    first: found.sequence + 1,
+                    previous: checksum,
+                });
                 self.sealed = found.kind == RecordKind::Seal;
                 let body = &bytes[RECORD_HEADER_LENGTH..][..found.length as usize];
                 self.visit_record(&Link { offset: position, header: found, body }, visit);

@@ -58,6 +58,13 @@ pub(crate) struct Inbox {
     protocols: OnceLock<Protocols>,
 }
 
+/// The share of one class in `Queue::requests` and `Queue::request_bytes`.
+#[derive(Clone, Copy, Default)]
+struct ClassUsage {
+    requests: usize,
+    bytes: usize,
+}
+
 #[derive(Default)]
 struct Queue {
     posted: Vec<QueuedEvent>,
@@ -65,8 +72,7 @@ struct Queue {
     /// Requests without a reply, including those that the member has taken already.
     requests: usize,
     request_bytes: usize,
-    /// `requests` and `request_bytes` for each class.
-    classes: Vec<(usize, usize)>,
+    classes: Vec<ClassUsage>,
     peer_bytes: usize,
     /// The leases with a keepalive since the last turn.
     touched: BTreeSet<LeaseId>,
@@ -87,7 +93,8 @@ pub(crate) struct Taken {
 impl Inbox {
     /// The first turn is due at once.
     pub(crate) fn new(limits: Limits) -> io::Result<Inbox> {
-        let queue = Mutex::new(Queue { classes: vec![(0, 0); Class::COUNT], is_turn_due: true, ..Queue::default() });
+        let classes = vec![ClassUsage::default(); Class::COUNT];
+        let queue = Mutex::new(Queue { classes, is_turn_due: true, ..Queue::default() });
         let poller = Arc::new(Poller::new()?);
         Ok(Inbox { queue, poller, turn_ended: Condvar::new(), limits, protocols: OnceLock::new() })
     }
@@ -133,7 +140,7 @@ impl Inbox {
         if queue.closed {
             return Err(Failure::NotApplied(Reason::Stopping));
         }
-        let (own_items, own_bytes) = queue.classes[usize::from(class.0)];
+        let ClassUsage { requests: own_items, bytes: own_bytes } = queue.classes[usize::from(class.0)];
         let items = self.limits.queue_items;
         if queue.requests >= items && own_items >= items / RESERVE {
             let reason = Reason::Overloaded { limit: "limits.queue_items", value: items as u64 };
@@ -146,7 +153,7 @@ impl Inbox {
         }
         queue.requests += 1;
         queue.request_bytes += weight;
-        queue.classes[usize::from(class.0)] = (own_items + 1, own_bytes + weight);
+        queue.classes[usize::from(class.0)] = ClassUsage { requests: own_items + 1, bytes: own_bytes + weight };
         Ok(queue)
     }
 
@@ -236,7 +243,8 @@ impl Inbox {
         let queue = &mut *self.lock();
         for (class, bytes) in requests {
             let own = &mut queue.classes[usize::from(class.0)];
-            *own = (own.0 - 1, own.1 - bytes);
+            own.requests -= 1;
+            own.bytes -= bytes;
             queue.requests -= 1;
             queue.request_bytes -= bytes;
         }

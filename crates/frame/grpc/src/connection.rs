@@ -59,6 +59,13 @@ enum Call {
     Body(Body),
 }
 
+struct OpenCall {
+    call: Call,
+    call_waker: Arc<CallWaker>,
+    /// `call_waker` in the form that a poll needs.
+    waker: Waker,
+}
+
 /// The sources that may be ready.
 struct Due {
     input: bool,
@@ -91,7 +98,7 @@ struct Task<H: Handler> {
     bodies: BTreeMap<u32, BodySender>,
     /// The last short head of each path on the fast path.
     routes: [Option<Arc<Route<H::Route>>>; CACHED_ROUTES],
-    calls: BTreeMap<u32, (Call, Arc<CallWaker>, Waker)>,
+    calls: BTreeMap<u32, OpenCall>,
     wake_queue: Arc<WakeQueue>,
     /// Calls that stopped because too much waits for the client.
     blocked_calls: VecDeque<u32>,
@@ -343,13 +350,13 @@ impl<H: Handler> Task<H> {
     fn begin(&mut self, stream: u32, call: Call) {
         let call_waker = CallWaker::new(stream, &self.wake_queue);
         let waker = Waker::from(Arc::clone(&call_waker));
-        self.calls.insert(stream, (call, call_waker, waker));
+        self.calls.insert(stream, OpenCall { call, call_waker, waker });
         self.poll_call(stream);
     }
 
     /// Polls a call until it waits or ends.
     fn poll_call(&mut self, stream: u32) {
-        let Some((call, call_waker, waker)) = self.calls.get_mut(&stream) else { return };
+        let Some(OpenCall { call, call_waker, waker }) = self.calls.get_mut(&stream) else { return };
         let mut context = Context::from_waker(waker);
         loop {
             call_waker.rearm();

@@ -33,8 +33,11 @@ pub struct Function(pub(crate) Callee);
 pub(crate) enum Callee {
     /// A closure of the machine.
     Closure(usize),
-    /// A module of the library, and a function of it.
-    Library(u8, u8),
+    /// A function of the library, by its position in its module.
+    Library {
+        module: u8,
+        index: u8,
+    },
     /// The iterator of `ipairs`.
     NextItem,
     /// An iterator of `string.gmatch`: a search of the machine.

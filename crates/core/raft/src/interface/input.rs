@@ -36,9 +36,14 @@ pub enum Input<P> {
     /// Transfer leadership to this voter, or else to the best successor. Answered in
     /// [`Effects::handed_over`](crate::Effects::handed_over).
     TransferLeader(Tag, Option<NodeId>),
-    /// Mark a peer as unfit to lead, or as fit again (`false`). The leader ignores the priority of an unfit peer, and
+    /// Mark a peer as unfit to lead, or as fit again. The leader ignores the priority of an unfit peer, and
     /// ranks it last as a successor. A transfer that names the peer still works. A new leader considers all peers fit.
-    Unfit(NodeId, bool),
+    Unfit {
+        /// The peer.
+        peer: NodeId,
+        /// False if the peer is fit again.
+        is_unfit: bool,
+    },
     /// The leader's entries reach no majority, although its heartbeats do. The leader steps down.
     ReplicationStalled,
     /// The leader's disk has finished no write for too long. The leader hands over, if a voter is caught up.

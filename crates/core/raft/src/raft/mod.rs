@@ -117,7 +117,7 @@ impl<P: Payload> Raft<P> {
             Input::Reconfigure(tag, target) => self.reconfigure(tag, &target),
             Input::ReadIndex(tag) => self.read_index(tag),
             Input::TransferLeader(tag, to) => self.transfer(tag, to),
-            Input::Unfit(peer, unfit) => self.set_unfit(peer, unfit),
+            Input::Unfit { peer, is_unfit } => self.set_unfit(peer, is_unfit),
             Input::ReplicationStalled => self.replication_stalled(),
             Input::DiskStalled => self.disk_stalled(),
             Input::Unfinished(has_unfinished_work) => self.set_unfinished(has_unfinished_work),

@@ -14,8 +14,14 @@ pub(crate) struct Table {
 struct Column {
     title: String,
     is_number: bool,
-    /// The link that sorts by this column, and whether the rows have that order.
-    order: Option<(Link, bool)>,
+    order: Option<Order>,
+}
+
+struct Order {
+    /// The link that sorts by the column.
+    link: Link,
+    /// Whether the rows have that order.
+    is_current: bool,
 }
 
 impl Column {
@@ -46,7 +52,7 @@ impl Table {
 
     /// Makes the title of the last column a link that sorts by it: numbers downwards, texts upwards.
     pub(crate) fn sorted_by(mut self, link: Link, is_current: bool) -> Table {
-        self.columns.last_mut().expect("a column is added before its order").order = Some((link, is_current));
+        self.columns.last_mut().expect("a column is added before its order").order = Some(Order { link, is_current });
         self
     }
 
@@ -96,7 +102,7 @@ impl Render for Table {
 fn title(column: &Column) -> Markup {
     let direction = if column.is_number { "descending" } else { "ascending" };
     html! {
-        @if let Some((link, is_current)) = &column.order {
+        @if let Some(Order { link, is_current }) = &column.order {
             th class=[column.class()] aria-sort=[is_current.then_some(direction)] { a href=(link) { (column.title) } }
         } @else if column.title.is_empty() {
             td {}

@@ -47,9 +47,15 @@ pub struct LinkReport {
     pub is_encrypted: bool,
 }
 
-/// The unused links, the oldest first, each with its end and its user.
+/// The unused links, the oldest first.
 #[derive(Default)]
-pub(super) struct Codes(VecDeque<(Digest, Instant, Staff)>);
+pub(super) struct Codes(VecDeque<Issued>);
+
+struct Issued {
+    digest: Digest,
+    ends: Instant,
+    staff: Staff,
+}
 
 impl Codes {
     fn issue(&mut self, ends: Instant, staff: Staff) -> String {
@@ -57,15 +63,15 @@ impl Codes {
             self.0.pop_front();
         }
         let code = secret::generate();
-        self.0.push_back((secret::digest(code.as_bytes()), ends, staff));
+        self.0.push_back(Issued { digest: secret::digest(code.as_bytes()), ends, staff });
         code
     }
 
     /// The user of the code, if it was valid. It is not any more.
     fn redeem(&mut self, code: &[u8], now: Instant) -> Option<Staff> {
         let digest = secret::digest(code);
-        let place = self.0.iter().position(|(issued, ..)| *issued == digest);
-        self.0.remove(place?).filter(|(_, ends, _)| now < *ends).map(|(.., staff)| staff)
+        let place = self.0.iter().position(|issued| issued.digest == digest);
+        self.0.remove(place?).filter(|issued| now < issued.ends).map(|issued| issued.staff)
     }
 }
 

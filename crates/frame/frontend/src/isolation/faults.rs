@@ -113,83 +113,86 @@ pub(crate) fn connection_fault() -> Option<fn()> {
 /// A protocol's decisions, with [`Faults::decision`].
 #[must_use]
 pub fn with_decision_fault(protocol: &Arc<dyn Protocol>, scope: &Arc<Scope>) -> Arc<dyn Protocol> {
-    Arc::new(Faulty(Arc::clone(protocol), Arc::clone(scope)))
+    Arc::new(Faulty { protocol: Arc::clone(protocol), scope: Arc::clone(scope) })
 }
 
-struct Faulty(Arc<dyn Protocol>, Arc<Scope>);
+struct Faulty {
+    protocol: Arc<dyn Protocol>,
+    scope: Arc<Scope>,
+}
 
 #[deny(clippy::missing_trait_methods, reason = "a default method would hide the protocol's own")]
 impl Protocol for Faulty {
     fn id(&self) -> ProtocolId {
-        self.0.id()
+        self.protocol.id()
     }
 
     fn tables(&self) -> &'static [TableSpec] {
-        self.0.tables()
+        self.protocol.tables()
     }
 
     fn cache_tables(&self) -> &'static [TableId] {
-        self.0.cache_tables()
+        self.protocol.cache_tables()
     }
 
     fn old_version_tables(&self) -> &'static [TableSpec] {
-        self.0.old_version_tables()
+        self.protocol.old_version_tables()
     }
 
     fn drop_old_versions(&self, transaction: &mut Transaction<'_>, kept_bytes: u64, floor_bytes: u64) {
-        self.0.drop_old_versions(transaction, kept_bytes, floor_bytes);
+        self.protocol.drop_old_versions(transaction, kept_bytes, floor_bytes);
     }
 
     fn note_restore(&self, transaction: &mut Transaction<'_>) {
-        self.0.note_restore(transaction);
+        self.protocol.note_restore(transaction);
     }
 
     fn serves_old_revisions(&self) -> bool {
-        self.0.serves_old_revisions()
+        self.protocol.serves_old_revisions()
     }
 
     fn lease_renewal(&self) -> LeaseRenewal {
-        self.0.lease_renewal()
+        self.protocol.lease_renewal()
     }
 
     fn fixed_end(&self, state: &State, lease: LeaseId) -> Option<u64> {
-        self.0.fixed_end(state, lease)
+        self.protocol.fixed_end(state, lease)
     }
 
     fn prepare(&self, context: &Context, transaction: &mut Transaction<'_>, request: &[u8]) -> Bytes {
-        let reply = self.0.prepare(context, transaction, request);
+        let reply = self.protocol.prepare(context, transaction, request);
         self.after(request);
         reply
     }
 
     fn step(&self, context: &Context, transaction: &mut Transaction<'_>, request: &[u8], cursor: &[u8]) -> Step {
-        let step = self.0.step(context, transaction, request, cursor);
+        let step = self.protocol.step(context, transaction, request, cursor);
         self.after(request);
         step
     }
 
     fn is_urgent(&self, request: &[u8]) -> bool {
-        self.0.is_urgent(request)
+        self.protocol.is_urgent(request)
     }
 
     fn writes_other_tables(&self) -> bool {
-        self.0.writes_other_tables()
+        self.protocol.writes_other_tables()
     }
 
     fn is_essential(&self, request: &[u8]) -> bool {
-        self.0.is_essential(request)
+        self.protocol.is_essential(request)
     }
 
     fn expire(&self, context: &Context, transaction: &mut Transaction<'_>, lease: LeaseId) {
-        self.0.expire(context, transaction, lease);
+        self.protocol.expire(context, transaction, lease);
     }
 }
 
 impl Faulty {
     /// Heartbeats come at any time, and would take the panic from the test's request.
     fn after(&self, request: &[u8]) {
-        if !self.0.is_urgent(request) {
-            self.1.faults.decision.trigger();
+        if !self.protocol.is_urgent(request) {
+            self.scope.faults.decision.trigger();
         }
     }
 }

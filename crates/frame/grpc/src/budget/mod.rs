@@ -334,16 +334,28 @@ pub fn with_guard<T: Send + 'static>(bytes: Bytes, reserved: T) -> Bytes {
 
 /// Finds a client that does not read its answers while other clients wait for their memory.
 #[derive(Default)]
-pub(crate) struct StallDetector(Option<(Instant, u64)>);
+pub(crate) struct StallDetector(Option<Wait>);
+
+/// The start of a wait for the client, and the bytes written until then.
+#[derive(Clone, Copy)]
+struct Wait {
+    since: Instant,
+    written: u64,
+}
 
 impl StallDetector {
     /// Call it at intervals. `is_unread` says whether answers wait for the client now.
     pub(crate) fn is_stalled(&mut self, account: &Account, is_unread: bool, time_limit: Duration) -> bool {
         let now = Instant::now();
         let written = account.written.load(Ordering::Relaxed);
-        let since = self.0.filter(|(_, before)| is_unread && written - before < PROGRESS_BYTES);
-        self.0 = since.or(is_unread.then_some((now, written)));
-        since.is_some_and(|(since, _)| now - since >= time_limit) && account.is_contended()
+        if !is_unread {
+            self.0 = None;
+            return false;
+        }
+
+        let wait = self.0.filter(|wait| written - wait.written < PROGRESS_BYTES);
+        self.0 = Some(wait.unwrap_or(Wait { since: now, written }));
+        wait.is_some_and(|wait| now - wait.since >= time_limit) && account.is_contended()
     }
 }
 

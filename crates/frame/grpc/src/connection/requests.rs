@@ -12,7 +12,7 @@ use http2::{ErrorCode, Http2Event, RequestHead, ResponsePart, header_block};
 use tokio::task::coop::has_budget_remaining;
 use tonic::Status;
 
-use super::{Call, Task};
+use super::{Call, OpenCall, Task};
 use crate::body::{RequestBody, body};
 use crate::handler::Handler;
 use crate::message::PREFIX;
@@ -67,7 +67,7 @@ impl<H: Handler> Task<H> {
     /// Ends a call that has not answered yet.
     pub(super) fn refuse(&mut self, stream: u32, status: Status) {
         self.socket.meter().count_refusal();
-        if matches!(self.calls.get(&stream), Some((Call::Body(_), ..))) {
+        if matches!(self.calls.get(&stream), Some(OpenCall { call: Call::Body(_), .. })) {
             self.http2.reset(stream, ErrorCode::EnhanceYourCalm);
         } else {
             let response = status.into_http::<Body>();

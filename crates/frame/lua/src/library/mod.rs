@@ -68,13 +68,13 @@ pub(crate) fn global(heap: &mut Heap, name: &[u8]) -> Result<Option<Value>, Erro
 
 fn functions(module: u8) -> impl Iterator<Item = (&'static str, Value)> {
     let entries = MODULES[usize::from(module)].1;
-    (0..).zip(entries).map(move |(index, (name, _))| (*name, Value::function(Callee::Library(module, index))))
+    (0..).zip(entries).map(move |(index, (name, _))| (*name, Value::function(Callee::Library { module, index })))
 }
 
 /// Calls a function that is written in Rust.
 pub(crate) fn call(machine: &mut Machine<'_>, callee: Callee, arguments: &[Value]) -> Returned {
     match callee {
-        Callee::Library(module, index) => {
+        Callee::Library { module, index } => {
             let (name, function) = MODULES[usize::from(module)].1[usize::from(index)];
             function(&mut Call { machine, name, arguments })
         }

@@ -14,7 +14,7 @@ const BYTES_PER_STEP: usize = 4;
 #[derive(Clone, Copy)]
 enum Capture {
     Open(usize),
-    Closed(usize, usize),
+    Closed { start: usize, end: usize },
     Position(usize),
 }
 
@@ -28,7 +28,7 @@ impl Match {
     /// A capture by its index from 0. In a pattern without captures, the first one is the whole match.
     pub(super) fn capture(&self, heap: &mut Heap, text: &[u8], index: usize) -> Result<Value, Error> {
         match self.captures.get(index) {
-            Some(Capture::Closed(start, end)) => Ok(heap.string(&text[*start..*end])?),
+            Some(Capture::Closed { start, end }) => Ok(heap.string(&text[*start..*end])?),
             Some(Capture::Position(position)) => Ok(Value::count(position + 1)),
             Some(Capture::Open(_)) => Err(Error::message("unfinished capture")),
             None if index == 0 => Ok(heap.string(&text[self.range.clone()])?),
@@ -179,7 +179,7 @@ impl Matcher<'_> {
     fn close(&mut self, position: usize, rest: &[u8]) -> End {
         let open = self.captures.iter().copied().enumerate().rfind(|(_, capture)| matches!(capture, Capture::Open(_)));
         let Some((index, Capture::Open(start))) = open else { return Err(Error::message("invalid pattern capture")) };
-        self.captures[index] = Capture::Closed(start, position);
+        self.captures[index] = Capture::Closed { start, end: position };
         let end = self.attempt(position, rest)?;
         if end.is_none() {
             self.captures[index] = Capture::Open(start);
@@ -217,7 +217,7 @@ impl Matcher<'_> {
 
     fn repeated_capture(&mut self, position: usize, digit: u8) -> End {
         let captured = match digit.checked_sub(b'1').and_then(|index| self.captures.get(usize::from(index))) {
-            Some(Capture::Closed(start, end)) => &self.text[*start..*end],
+            Some(Capture::Closed { start, end }) => &self.text[*start..*end],
             Some(Capture::Position(_)) => return Ok(None),
             _ => return Err(Error::message("invalid capture index")),
         };

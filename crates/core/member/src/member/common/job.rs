@@ -14,8 +14,12 @@ use crate::{Context, Limits, Protocol, Step};
 pub(in crate::member) enum Task {
     /// The next step of a request.
     Request(Request),
-    /// The end of a lease that ran out, and whether this leader ever renewed it.
-    Expiry(LeaseId, bool),
+    /// The end of a lease that ran out.
+    Expiry {
+        lease: LeaseId,
+        /// Whether this leader ever renewed the lease.
+        is_renewed: bool,
+    },
 }
 
 /// Everything that a call depends on beside the task and the state.
@@ -74,7 +78,7 @@ impl Task {
                     assert!(step != Step::More(Bytes::new()), "a cursor is not empty");
                     Some(step)
                 }
-                Task::Expiry(lease, _) => {
+                Task::Expiry { lease, .. } => {
                     protocol.expire(&call.context, &mut transaction, *lease);
                     None
                 }

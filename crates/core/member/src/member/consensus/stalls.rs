@@ -21,16 +21,27 @@ const HEARTBEATS_MISSED: u64 = 3;
 /// Stalls that this member measured.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Stalls {
-    /// The length of the longest recent stall, and the time of its measurement.
-    longest: (Duration, Monotonic),
+    /// The longest recent stall.
+    longest: Stall,
     /// The start of the latest turn.
     turn: Monotonic,
-    /// The leader, and the time of its last message.
-    leader: Option<(NodeId, Monotonic)>,
-    /// The previous leader, if it is still connected, and the time of its last message.
-    former: Option<(NodeId, Monotonic)>,
+    leader: Option<LastMessage>,
+    /// From the previous leader, if it is still connected.
+    former: Option<LastMessage>,
     /// The allowance that was last noted in the diary.
     reported_allowance: Duration,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct Stall {
+    length: Duration,
+    measured_at: Monotonic,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct LastMessage {
+    from: NodeId,
+    at: Monotonic,
 }
 
 impl Stalls {
@@ -43,15 +54,15 @@ impl Stalls {
     /// Records a peer's message. Returns the silence before it if the peer is the current or previous
     /// leader, and otherwise zero.
     fn heard(&mut self, now: Monotonic, from: NodeId, leader: Option<NodeId>) -> Duration {
-        let silence = |one: Option<(NodeId, Monotonic)>| one.filter(|(id, _)| *id == from).map(|(_, at)| now.since(at));
+        let silence = |last: Option<LastMessage>| last.filter(|last| last.from == from).map(|last| now.since(last.at));
         let silent = silence(self.leader).max(silence(self.former)).unwrap_or_default();
-        if self.former.is_some_and(|(id, _)| id == from) {
+        if self.former.is_some_and(|last| last.from == from) {
             self.former = None;
         }
         if leader == Some(from) {
-            self.former = self.leader.filter(|(id, _)| *id != from).or(self.former);
-            self.leader = Some((from, now));
-        } else if self.leader.is_some_and(|(id, _)| id == from) {
+            self.former = self.leader.filter(|last| last.from != from).or(self.former);
+            self.leader = Some(LastMessage { from, at: now });
+        } else if self.leader.is_some_and(|last| last.from == from) {
             self.leader = None;
         }
         silent
@@ -59,14 +70,14 @@ impl Stalls {
 
     /// Forgets a disconnected peer, whose silence is no evidence of a stall.
     pub(super) fn lost(&mut self, peer: NodeId) {
-        self.leader = self.leader.filter(|(id, _)| *id != peer);
-        self.former = self.former.filter(|(id, _)| *id != peer);
+        self.leader = self.leader.filter(|last| last.from != peer);
+        self.former = self.former.filter(|last| last.from != peer);
     }
 
     /// Keeps a stall as `longest`, if it spans [`HEARTBEATS_MISSED`] heartbeats and reaches the current allowance.
     fn note(&mut self, now: Monotonic, stall: Duration, timing: Timeouts) {
         if stall >= timing.heartbeat.saturating_mul(HEARTBEATS_MISSED) && stall >= self.allowance(now, timing) {
-            self.longest = (stall, now);
+            self.longest = Stall { length: stall, measured_at: now };
         }
     }
 
@@ -77,9 +88,9 @@ impl Stalls {
 
     /// The current allowance.
     fn allowance(&self, now: Monotonic, timing: Timeouts) -> Duration {
-        let (longest, at) = self.longest;
-        let halvings = u32::try_from(now.since(at) / HALF_LIFE).unwrap_or(u32::MAX);
-        let left = Duration::from_nanos(longest.min(timing.election_min).as_nanos().checked_shr(halvings).unwrap_or(0));
+        let Stall { length, measured_at } = self.longest;
+        let halvings = u32::try_from(now.since(measured_at) / HALF_LIFE).unwrap_or(u32::MAX);
+        let left = Duration::from_nanos(length.min(timing.election_min).as_nanos().checked_shr(halvings).unwrap_or(0));
         if left < timing.heartbeat { Duration::ZERO } else { left }
     }
 
@@ -119,7 +130,7 @@ impl Stalls {
         stall: Duration,
         of: NodeId,
     ) {
-        if stall < STALL_MIN && self.longest.0 == Duration::ZERO {
+        if stall < STALL_MIN && self.longest.length == Duration::ZERO {
             return;
         }
 

@@ -140,13 +140,9 @@ impl Member {
 
         let Some(leader) = self.requests.due_leader(&self.consensus, now) else { return };
         if self.leader.is_active() {
-            for (number, leader_request, is_urgent) in self.requests.take_local(&self.consensus) {
-                self.handle_leader_request(
-                    now,
-                    Requester { member: self.environment.options.id, number },
-                    leader_request,
-                    is_urgent,
-                );
+            for outgoing in self.requests.take_local(&self.consensus) {
+                let requester = Requester { member: self.environment.options.id, number: outgoing.number };
+                self.handle_leader_request(now, requester, outgoing.leader_request, outgoing.is_urgent);
             }
         } else {
             self.requests.forward(&mut self.environment, &self.consensus, &self.connections, leader);

@@ -20,12 +20,12 @@ pub(in crate::member) fn judge_peer(
 ) {
     let is_unfit =
         connections.unfit().contains(&peer) || space.is_peer_short(environment, peer) || progress.reports_stall(peer);
-    consensus.step(Input::Unfit(peer, is_unfit));
+    consensus.step(Input::Unfit { peer, is_unfit });
 }
 
 /// Reports the known unfit peers to Raft after an election, because a new leader starts without that knowledge.
 pub(in crate::member) fn judge_peers(consensus: &mut Consensus, connections: &Connections, space: &Space) {
     for &peer in space.short_peers().chain(connections.unfit()) {
-        consensus.step(Input::Unfit(peer, true));
+        consensus.step(Input::Unfit { peer, is_unfit: true });
     }
 }

@@ -213,7 +213,7 @@ impl LeaderState {
         let id = protocol.id();
         let (origin, source, expiry) = match &task {
             Task::Request(request) => (request.requester.member, Some(request.source()), None),
-            Task::Expiry(lease, is_renewed) => {
+            Task::Expiry { lease, is_renewed } => {
                 let is_first_step =
                     self.decider.working.state().lease(*lease).is_some_and(|lease| lease.ttl_milliseconds > 0);
                 let led_milliseconds = self.decider.deadlines.led_milliseconds(context.awake);
@@ -238,7 +238,7 @@ impl LeaderState {
             Task::Request(request) => {
                 Some(Sighting::new(context, &self.decider.deadlines, &self.decider.backlog, request))
             }
-            Task::Expiry(..) => None,
+            Task::Expiry { .. } => None,
         };
         let clock = sighting.as_ref().map(|sighting| sighting as &dyn LeaseClock);
         let (decided, work) = task.run(protocol.as_ref(), self.decider.working.state_mut(), &call, limits, clock);

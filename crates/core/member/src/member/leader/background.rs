@@ -83,7 +83,7 @@ impl Background {
     fn request(&self) -> Option<&Request> {
         match &self.task {
             Task::Request(request) => Some(request),
-            Task::Expiry(..) => None,
+            Task::Expiry { .. } => None,
         }
     }
 
@@ -153,7 +153,7 @@ impl BackgroundQueue {
 
     /// Whether the expiry of this lease is in the queue, and so is not yet in the log.
     pub(super) fn is_ending(&self, lease: LeaseId) -> bool {
-        self.queue.iter().any(|decision| matches!(decision.task, Task::Expiry(ending, _) if ending == lease))
+        self.queue.iter().any(|decision| matches!(decision.task, Task::Expiry { lease: ending, .. } if ending == lease))
     }
 
     /// Whether a branch is based on the working state, whose history must therefore stay unchanged.

@@ -75,7 +75,7 @@ impl Decider {
 
         self.note(advance, context.awake);
         self.working.count(protocol.id(), decided.delta.as_ref().map_or(0, Bytes::len));
-        let is_idle = matches!(task, Task::Expiry(..)) && decided.delta.as_deref().is_some_and(has_one_edit);
+        let is_idle = matches!(task, Task::Expiry { .. }) && decided.delta.as_deref().is_some_and(has_one_edit);
         let revoking = self.note(decided.delta, context.awake);
 
         match (task, decided.step) {
@@ -85,7 +85,7 @@ impl Decider {
                 self.backlog.resume(Request { cursor, ..request });
             }
             (Task::Request(_), None) => unreachable!("the call for a request gives a step"),
-            (Task::Expiry(lease, is_renewed), _) => match self.working.state().lease(lease) {
+            (Task::Expiry { lease, is_renewed }, _) => match self.working.state().lease(lease) {
                 None => self.report.of(protocol.id()).expired += 1,
                 // The protocol only set the TTL to zero. Calling it again in each turn would only fill the log.
                 Some(left) if left.ttl_milliseconds == 0 && is_idle => {
@@ -118,7 +118,7 @@ impl Decider {
                 self.replies
                     .decline(request.requester, LeaderResponse::Declined(decline).after_steps(request.is_begun()));
             }
-            Task::Expiry(lease, is_renewed) => self.retry_expiry(context, lease, is_renewed),
+            Task::Expiry { lease, is_renewed } => self.retry_expiry(context, lease, is_renewed),
         }
     }
 

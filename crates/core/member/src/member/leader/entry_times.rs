@@ -11,9 +11,14 @@ use crate::member::common::request::{Request, Response};
 /// The entries in flight, the oldest first.
 #[derive(Default)]
 pub(in crate::member) struct EntryTimes {
-    /// The earliest arrival and the earliest first step of the requests that the next entry answers.
-    next: Option<(Monotonic, Monotonic)>,
+    next: Option<Earliest>,
     in_flight: VecDeque<Timed>,
+}
+
+/// The earliest arrival and the earliest first step of the requests that one entry answers.
+struct Earliest {
+    arrived: Monotonic,
+    began: Monotonic,
 }
 
 struct Timed {
@@ -27,8 +32,11 @@ struct Timed {
 impl EntryTimes {
     /// Records a request whose reply waits for the next entry.
     pub(super) fn decided(&mut self, request: &Request) {
-        let own = (request.arrived, request.began.unwrap_or(request.arrived));
-        self.next = Some(self.next.map_or(own, |next| (next.0.min(own.0), next.1.min(own.1))));
+        let arrived = request.arrived;
+        let began = request.began.unwrap_or(arrived);
+        let next = self.next.get_or_insert(Earliest { arrived, began });
+        next.arrived = next.arrived.min(arrived);
+        next.began = next.began.min(began);
     }
 
     /// Forgets the recorded requests, which changed nothing and get no entry.
@@ -37,7 +45,7 @@ impl EntryTimes {
     }
 
     pub(super) fn proposed(&mut self, index: Index, now: Monotonic) {
-        let (arrived, began) = self.next.take().unwrap_or((now, now));
+        let Earliest { arrived, began } = self.next.take().unwrap_or(Earliest { arrived: now, began: now });
         let trace = EntryTrace {
             index: index.0,
             arrived: arrived.as_nanos(),

@@ -42,8 +42,7 @@ pub(in crate::member) struct MembershipState {
     members: Arc<Members>,
     /// Whether a change has yet to be passed to the peer transport.
     has_unreported_change: bool,
-    /// The ensemble ID that this process has proposed, and the placeholder before it (see [`initial_revision`]).
-    proposed_identity: Option<(u64, u64)>,
+    proposed_identity: Option<ProposedIdentity>,
     /// The time of the next address update. `None` once the membership has matched the configuration.
     introduce_at: Option<Monotonic>,
     /// The time at which this member stops after its removal.
@@ -52,6 +51,14 @@ pub(in crate::member) struct MembershipState {
     has_used_number: bool,
     /// Whether this member stays out of consensus until it is added under another number.
     waits: bool,
+}
+
+/// The ensemble ID that this process has proposed.
+#[derive(Clone, Copy, Debug)]
+struct ProposedIdentity {
+    identity: u64,
+    /// The value before it (see [`initial_revision`]).
+    placeholder: u64,
 }
 
 impl MembershipState {
@@ -144,7 +151,7 @@ impl MembershipState {
     pub(super) fn propose_identity(&mut self, draw: u64) -> u64 {
         assert!(self.ensemble_id() == 0, "an ensemble is founded only once");
         let identity = initial_revision::number(self.roster.identity, draw);
-        self.proposed_identity = Some((identity, self.roster.identity));
+        self.proposed_identity = Some(ProposedIdentity { identity, placeholder: self.roster.identity });
         identity
     }
 
@@ -318,9 +325,9 @@ impl MembershipState {
         // If the founding entry is lost, the next leader picks another ID. The peers would then refuse this member
         // permanently, so it withholds an uncommitted ID.
         let uncommitted =
-            proposed_identity.filter(|(proposed, _)| *proposed == roster.identity && members.ensemble_id == 0);
+            proposed_identity.filter(|proposed| proposed.identity == roster.identity && members.ensemble_id == 0);
         let certain = Roster::of(applied);
-        let in_log = uncommitted.map_or(roster.identity, |(_, before)| before);
+        let in_log = uncommitted.map_or(roster.identity, |proposed| proposed.placeholder);
         Peers {
             ensemble_id: set_aside_id.unwrap_or(in_log),
             list: self.known_members(environment),

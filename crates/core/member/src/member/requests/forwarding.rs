@@ -32,6 +32,7 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use super::Outgoing;
 use super::in_doubt::{Destination, InDoubt};
 use super::numbered::Numbered;
 use super::tracer::Tracer;
@@ -277,8 +278,8 @@ impl Forwarder {
         !self.unsent.contains(&number) && !self.window.holds(number)
     }
 
-    /// Takes the requests to send, in order, each with its number and its urgency. `is_remote`: the leader is a peer.
-    pub(super) fn send(&mut self, destination: Destination, is_remote: bool) -> Vec<(u64, LeaderRequest, bool)> {
+    /// Takes the requests to send, in order. `is_remote`: the leader is a peer.
+    pub(super) fn send(&mut self, destination: Destination, is_remote: bool) -> Vec<Outgoing> {
         self.drop_abandoned();
 
         let doubted = self.doubted_streams();
@@ -291,7 +292,8 @@ impl Forwarder {
                 pending.destination = Some(destination);
                 pending.trace.sent = Some(self.tracer.now.as_nanos());
                 pending.trace.number = pending.sent_number(number);
-                sent.push((pending.trace.number, pending.leader_request.clone(), pending.is_urgent));
+                let leader_request = pending.leader_request.clone();
+                sent.push(Outgoing { number: pending.trace.number, leader_request, is_urgent: pending.is_urgent });
             }
         }
         if is_remote {

@@ -25,6 +25,13 @@ use crate::member::peers::Connections;
 use crate::message::{Decline, LeaderRequest, LeaderResponse};
 use crate::{Now, PeerMessage, Reason, StreamId};
 
+/// A request on its way to the leader.
+pub(super) struct Outgoing {
+    pub(super) number: u64,
+    pub(super) leader_request: LeaderRequest,
+    pub(super) is_urgent: bool,
+}
+
 /// The routing of requests and responses between members.
 pub(super) struct Requests {
     /// The pending requests.
@@ -115,8 +122,8 @@ impl Requests {
         consensus.soft_state().leader
     }
 
-    /// Takes the unsent requests when this member is the leader. Each has its number, and whether it is urgent.
-    pub(super) fn take_local(&mut self, consensus: &Consensus) -> Vec<(u64, LeaderRequest, bool)> {
+    /// Takes the unsent requests when this member is the leader.
+    pub(super) fn take_local(&mut self, consensus: &Consensus) -> Vec<Outgoing> {
         assert!(self.forwarder.has_unsent(), "requests are taken only when some are due");
         self.forwarder.send(destination(consensus), false)
     }
@@ -133,7 +140,7 @@ impl Requests {
         if !connections.is_connected(leader) {
             return self.forwarder.wait_for_leader();
         }
-        for (number, mut leader_request, _) in self.forwarder.send(destination(consensus), true) {
+        for Outgoing { number, mut leader_request, .. } in self.forwarder.send(destination(consensus), true) {
             if let LeaderRequest::Decide { client, stream, .. } = &mut leader_request
                 && *stream != StreamId::NONE
             {

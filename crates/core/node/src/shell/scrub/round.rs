@@ -49,18 +49,24 @@ pub enum ScrubStep {
     Over(Event, DamagedSegments),
 }
 
-/// Damaged segments that are still part of the log: the name and a description of the damage, by segment number.
+/// Damaged segments that are still part of the log, by segment number.
 #[derive(Clone, Debug, Default)]
 pub struct DamagedSegments {
-    segments: BTreeMap<u64, (String, String)>,
+    segments: BTreeMap<u64, Damage>,
     /// The number of checks so far whether the segments are purged.
     checks: u32,
 }
 
-/// A file to read. The flag is true for the second attempt.
+#[derive(Clone, Debug)]
+struct Damage {
+    file: String,
+    what: String,
+}
+
+/// A file to read.
 enum Target {
-    Segment(u64, bool),
-    Snapshot(String, bool),
+    Segment { generation: u64, is_retry: bool },
+    Snapshot { file: String, is_retry: bool },
 }
 
 enum Reading<F> {
@@ -87,7 +93,7 @@ impl<S: Storage> ScrubRound<S> {
             log,
             index,
             snapshots,
-            rest: generations.into_iter().map(|generation| Target::Segment(generation, false)).collect(),
+            rest: generations.into_iter().map(|generation| Target::Segment { generation, is_retry: false }).collect(),
             listed: false,
             reading: None,
             damaged: DamagedSegments::default(),
@@ -147,18 +153,18 @@ impl<S: Storage> ScrubRound<S> {
         if self.rest.is_empty() && !self.listed {
             self.listed = true;
             let snapshots = complete(&mut self.snapshots).unwrap_or_default();
-            self.rest.extend(snapshots.into_iter().map(|name| Target::Snapshot(name, false)));
+            self.rest.extend(snapshots.into_iter().map(|file| Target::Snapshot { file, is_retry: false }));
         }
         self.rest.pop_front()
     }
 
     fn open(&mut self, target: &Target) -> Result<Reading<S::File>, Read> {
         match target {
-            Target::Segment(generation, _) => {
+            Target::Segment { generation, .. } => {
                 let opened = Scrub::open(&mut self.log, *generation, self.index.durable());
                 opened.map(Reading::Segment).map_err(|problem| unreadable(&problem))
             }
-            Target::Snapshot(name, _) => {
+            Target::Snapshot { file: name, .. } => {
                 let file = self.snapshots.open(name).map_err(|problem| match problem.kind() {
                     io::ErrorKind::NotFound => Read::Gone,
                     _ => Read::Refused(problem),
@@ -173,20 +179,20 @@ impl<S: Storage> ScrubRound<S> {
     fn found(&mut self, target: Target, read: Read) -> Option<ScrubStep> {
         match (target, read) {
             // Read it again: the file may have been purged and reused during the read.
-            (Target::Segment(generation, false), Read::Damaged(_)) => {
-                self.rest.push_front(Target::Segment(generation, true));
+            (Target::Segment { generation, is_retry: false }, Read::Damaged(_)) => {
+                self.rest.push_front(Target::Segment { generation, is_retry: true });
                 return None;
             }
-            (Target::Segment(generation, true), Read::Damaged(what)) => {
+            (Target::Segment { generation, is_retry: true }, Read::Damaged(what)) => {
                 self.index.note_damage(generation);
-                self.damaged.segments.insert(generation, (format!("segment {generation}"), what));
+                self.damaged.segments.insert(generation, Damage { file: format!("segment {generation}"), what });
             }
             // Read it again: the error may be transient.
-            (Target::Snapshot(file, false), Read::Refused(_)) => {
-                self.rest.push_front(Target::Snapshot(file, true));
+            (Target::Snapshot { file, is_retry: false }, Read::Refused(_)) => {
+                self.rest.push_front(Target::Snapshot { file, is_retry: true });
                 return None;
             }
-            (Target::Snapshot(file, true), Read::Refused(problem)) => {
+            (Target::Snapshot { file, is_retry: true }, Read::Refused(problem)) => {
                 self.files += 1;
                 return Some(ScrubStep::Snapshot { file, problem });
             }
@@ -222,8 +228,9 @@ impl DamagedSegments {
         let mut missing = DamagedSegments::default();
         for generation in expected.filter(|generation| present.binary_search(generation).is_err()) {
             index.note_damage(generation);
-            let name = format!("segment {generation}");
-            missing.segments.insert(generation, (name.clone(), format!("{name} of the log is missing")));
+            let file = format!("segment {generation}");
+            let what = format!("{file} of the log is missing");
+            missing.segments.insert(generation, Damage { file, what });
         }
         Ok(missing)
     }
@@ -244,7 +251,8 @@ impl DamagedSegments {
 
         self.segments
             .values()
-            .map(|(file, what)| Event::CorruptionFound(Corruption::Segment { file: file.clone(), what: what.clone() }))
+            .cloned()
+            .map(|Damage { file, what }| Event::CorruptionFound(Corruption::Segment { file, what }))
             .collect()
     }
 
@@ -261,7 +269,7 @@ impl DamagedSegments {
         let live = index.live_segments();
         let gone =
             self.segments.extract_if(.., |generation, _| !present.contains(generation) && !live.contains(generation));
-        Ok(gone.map(|(_, (file, _))| Event::CorruptionGone { file }).collect())
+        Ok(gone.map(|(_, Damage { file, .. })| Event::CorruptionGone { file }).collect())
     }
 }
 

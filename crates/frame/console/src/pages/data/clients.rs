@@ -28,8 +28,15 @@ impl Report for ItemClientsReport {
 struct Joined<'a> {
     count: usize,
     outdated: usize,
-    /// The first clients, each with its member and whether it is outdated. Outdated ones come first.
-    first: Vec<(&'a str, bool, &'a ItemClient)>,
+    /// The first clients. Outdated ones come first.
+    first: Vec<Listed<'a>>,
+}
+
+#[derive(Clone, Copy)]
+struct Listed<'a> {
+    member: &'a str,
+    is_outdated: bool,
+    client: &'a ItemClient,
 }
 
 impl<'a> Joined<'a> {
@@ -42,9 +49,13 @@ impl<'a> Joined<'a> {
             let is_behind = clients.version != version;
             joined.count += clients.count;
             joined.outdated += if is_behind { clients.count } else { clients.outdated };
-            joined.first.extend(clients.first.iter().map(|client| (member, is_behind || client.is_outdated, client)));
+            joined.first.extend(clients.first.iter().map(|client| Listed {
+                member,
+                is_outdated: is_behind || client.is_outdated,
+                client,
+            }));
         }
-        joined.first.sort_by_key(|&(_, is_outdated, client)| (!is_outdated, client.address.as_str()));
+        joined.first.sort_by_key(|&Listed { is_outdated, client, .. }| (!is_outdated, client.address.as_str()));
         joined.first.truncate(ROWS_MAX);
         joined
     }
@@ -67,10 +78,10 @@ pub(super) async fn section(place: &Place, name: &[u8], title: Text, version: &s
     }
     let Joined { count, outdated, first } = Joined::of(&answers, version);
 
-    let columns = Columns::of(first.iter().map(|(.., client)| &client.fields));
+    let columns = Columns::of(first.iter().map(|listed| &listed.client.fields));
     let table = Table::new("rows-clients").column(place.say(words::CLIENT)).column(place.say(words::STATE));
     let mut table = columns.add_to(table.column(place.say(MEMBER)), &place.protocol);
-    for &(member, is_outdated, client) in &first {
+    for &Listed { member, is_outdated, client } in &first {
         let (tone, word) = if is_outdated { (Tone::Warning, words::OUTDATED) } else { (Tone::Well, words::UP_TO_DATE) };
         let cells = [html::name(&client.address), html::badge(tone, place.say(word)), html::name(member)];
         table.row(cells.into_iter().chain(columns.cells(language, &client.fields)));
@@ -110,7 +121,7 @@ mod tests {
         let answers = [answer("m1", "2", &["a"; 300]), answer("m2", "2", &["old", "b"]), answer("m3", "1", &["c"])];
         let Joined { count, outdated, first } = Joined::of(&answers, "2");
         assert_eq!((count, outdated, first.len()), (303, 2, ROWS_MAX));
-        let top: Vec<_> = first[..3].iter().map(|&(member, is_outdated, _)| (member, is_outdated)).collect();
+        let top: Vec<_> = first[..3].iter().map(|listed| (listed.member, listed.is_outdated)).collect();
         assert_eq!(top, [("m3", true), ("m2", true), ("m1", false)]);
     }
 }

@@ -6,7 +6,10 @@ use axum::http::HeaderMap;
 
 /// An address with the length of its prefix.
 #[derive(Clone, Copy, Debug)]
-pub struct Network(IpAddr, u32);
+pub struct Network {
+    address: IpAddr,
+    prefix_bits: u32,
+}
 
 impl Network {
     /// Reads `10.0.0.1`, `10.0.0.0/8`, `::1` or `fe80::/10`.
@@ -16,15 +19,19 @@ impl Network {
         let address: IpAddr = address.parse().ok()?;
         let width = if address.is_ipv4() { 32 } else { 128 };
         let prefix = prefix.map_or(Some(width), |prefix| prefix.parse().ok())?;
-        (prefix <= width).then_some(Network(address, prefix))
+        (prefix <= width).then_some(Network { address, prefix_bits: prefix })
     }
 
     /// Whether the address is of the same family, and has the prefix.
     #[must_use]
     pub fn contains(self, address: IpAddr) -> bool {
-        match (self.0, address) {
-            (IpAddr::V4(own), IpAddr::V4(other)) => (own.to_bits() ^ other.to_bits()).leading_zeros() >= self.1,
-            (IpAddr::V6(own), IpAddr::V6(other)) => (own.to_bits() ^ other.to_bits()).leading_zeros() >= self.1,
+        match (self.address, address) {
+            (IpAddr::V4(own), IpAddr::V4(other)) => {
+                (own.to_bits() ^ other.to_bits()).leading_zeros() >= self.prefix_bits
+            }
+            (IpAddr::V6(own), IpAddr::V6(other)) => {
+                (own.to_bits() ^ other.to_bits()).leading_zeros() >= self.prefix_bits
+            }
             _ => false,
         }
     }
@@ -48,7 +55,7 @@ impl Proxies {
     /// Whether one of the networks has more than 256 addresses.
     #[must_use]
     pub fn has_wide_network(&self) -> bool {
-        self.0.iter().any(|Network(address, prefix)| *prefix < if address.is_ipv4() { 24 } else { 120 })
+        self.0.iter().any(|network| network.prefix_bits < if network.address.is_ipv4() { 24 } else { 120 })
     }
 
     /// Whether this is the address of a trusted proxy.

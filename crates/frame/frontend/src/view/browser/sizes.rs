@@ -43,18 +43,25 @@ pub struct Size {
 /// The sums of one or more pages.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Sizes {
-    /// Items and bytes by the folder.
-    sums: BTreeMap<Vec<u8>, (u64, u64)>,
+    /// The key is the folder.
+    sums: BTreeMap<Vec<u8>, Sum>,
     name_bytes: usize,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Sum {
+    items: u64,
+    bytes: u64,
 }
 
 impl Sizes {
     pub(super) fn add(&mut self, folder: &[u8], items: u64, bytes: u64) {
         if let Some(sum) = self.sums.get_mut(folder) {
-            *sum = (sum.0 + items, sum.1 + bytes);
+            sum.items += items;
+            sum.bytes += bytes;
         } else {
             self.name_bytes += folder.len();
-            self.sums.insert(folder.to_vec(), (items, bytes));
+            self.sums.insert(folder.to_vec(), Sum { items, bytes });
         }
     }
 
@@ -76,7 +83,7 @@ impl Sizes {
     /// All folders. Those of one size are in the order of their names.
     #[must_use]
     pub fn largest_first(self) -> Vec<Size> {
-        let size = |(name, (items, bytes))| Size { name: Binary(name), items, bytes };
+        let size = |(name, Sum { items, bytes })| Size { name: Binary(name), items, bytes };
         let mut sizes: Vec<Size> = self.sums.into_iter().map(size).collect();
         sizes.sort_by_key(|size| Reverse(size.bytes));
         sizes

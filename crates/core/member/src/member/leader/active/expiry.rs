@@ -135,7 +135,7 @@ impl LeaderState {
                 self.decider.deadlines.defer(id, owner, ttl_milliseconds, deadline, context.awake);
                 self.decider.deadlines.restore_renewed(id, is_renewed);
             } else if spent.of(protocol.id()) < limits.step_rows && self.decider.working.takes_more(limits) {
-                self.decide_one(context, protocol, Task::Expiry(id, is_renewed));
+                self.decide_one(context, protocol, Task::Expiry { lease: id, is_renewed });
                 spent.add(protocol.id(), usize::try_from(std::mem::take(&mut self.spent)).unwrap_or(limits.step_rows));
             } else {
                 self.decider.deadlines.ran_out(id, owner, ttl_milliseconds, deadline, context.awake);
@@ -166,7 +166,7 @@ impl LeaderState {
             }
             if !came_in_time(context, arrived, deadline) && self.decider.working.state().lease(id).is_some() {
                 self.decider.deadlines.forget(id);
-                self.decide_one(context, protocol, Task::Expiry(id, is_renewed));
+                self.decide_one(context, protocol, Task::Expiry { lease: id, is_renewed });
             }
         }
     }
@@ -185,7 +185,7 @@ impl LeaderState {
                 break;
             }
             if let Some(is_renewed) = self.decider.deadlines.take_early(id) {
-                self.decide_one(context, protocol, Task::Expiry(id, is_renewed));
+                self.decide_one(context, protocol, Task::Expiry { lease: id, is_renewed });
             }
         }
     }

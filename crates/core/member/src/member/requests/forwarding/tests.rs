@@ -94,7 +94,7 @@ fn in_doubt() -> Forwarder {
 /// Sends the unsent requests to member 2, which leads term 4. Returns their numbers in the messages.
 fn send_to_second(forwarder: &mut Forwarder) -> Vec<u64> {
     let destination = Destination::new(NodeId(2), Term(4), entry(9, 4));
-    forwarder.send(destination, true).into_iter().map(|(number, ..)| number).collect()
+    forwarder.send(destination, true).into_iter().map(|outgoing| outgoing.number).collect()
 }
 
 #[test]

@@ -78,10 +78,17 @@ struct Open {
     is_merging: bool,
 }
 
+/// The value that an anchor names.
+#[derive(Clone, Copy)]
+struct Anchored {
+    nodes: usize,
+    is_scalar: bool,
+}
+
 struct Walk<'a> {
     open: Vec<Open>,
-    /// The nodes below each finished anchor of the document, and whether it is a scalar.
-    anchors: BTreeMap<usize, (usize, bool)>,
+    /// The finished anchors of the document.
+    anchors: BTreeMap<usize, Anchored>,
     /// The nodes so far, with those that aliases stand for.
     nodes: usize,
     aliased_nodes: usize,
@@ -164,7 +171,7 @@ impl<'a> Walk<'a> {
         match event {
             Event::DocumentStart(_) => self.anchors.clear(),
             Event::Alias(anchor) => {
-                let (nodes, is_scalar) = *self.anchors.get(anchor).ok_or(Fault::UnknownAlias)?;
+                let Anchored { nodes, is_scalar } = *self.anchors.get(anchor).ok_or(Fault::UnknownAlias)?;
                 self.aliased_nodes += nodes;
                 if self.aliased_nodes > ALIASED_NODES_MAX {
                     return Err(Fault::Expands(ALIASED_NODES_MAX));
@@ -174,7 +181,7 @@ impl<'a> Walk<'a> {
             Event::Scalar(text, style, anchor, tag) => {
                 check_tag(tag.as_deref())?;
                 self.add(1, true, Some((text, *style == ScalarStyle::Plain)))?;
-                self.anchors.insert(*anchor, (1, true));
+                self.anchors.insert(*anchor, Anchored { nodes: 1, is_scalar: true });
             }
             Event::SequenceStart(anchor, tag) | Event::MappingStart(anchor, tag) => {
                 check_tag(tag.as_deref())?;
@@ -189,7 +196,8 @@ impl<'a> Walk<'a> {
             }
             Event::SequenceEnd | Event::MappingEnd => {
                 if let Some(ended) = self.open.pop() {
-                    self.anchors.insert(ended.anchor, (self.nodes - ended.nodes_before, false));
+                    self.anchors
+                        .insert(ended.anchor, Anchored { nodes: self.nodes - ended.nodes_before, is_scalar: false });
                 }
             }
             _ => {}
