@@ -144,14 +144,28 @@ fn may_descend(revision: u64, origin: u64) -> bool {
     revision.saturating_sub(origin) >= 500_000_000
 }
 
+/// A failure that concerns one object.
+#[derive(Debug, thiserror::Error)]
+#[error("{name}: {cause}")]
+struct ObjectError {
+    name: String,
+    cause: String,
+}
+
+impl ObjectError {
+    fn new(name: &str, cause: &impl std::fmt::Display) -> ObjectError {
+        ObjectError { name: name.to_owned(), cause: cause.to_string() }
+    }
+}
+
 /// An error whose text begins with the object's name.
 fn named(name: &str, problem: &impl std::fmt::Display) -> io::Error {
-    io::Error::other(format!("{name}: {problem}"))
+    io::Error::other(ObjectError::new(name, problem))
 }
 
 /// Opens an object, and rejects one that is still encrypted. An error names the object and keeps its `ErrorKind`.
 fn open<'s>(store: &'s mut dyn ObjectStore, name: &str) -> io::Result<impl Read + use<'s>> {
-    let failed = |problem: io::Error| io::Error::new(problem.kind(), format!("{name}: {problem}"));
+    let failed = |problem: io::Error| io::Error::new(problem.kind(), ObjectError::new(name, &problem));
     let mut source = store.open(name).map_err(failed)?;
     let mut head = Vec::new();
     source.by_ref().take(AGE_HEADER.len() as u64).read_to_end(&mut head).map_err(failed)?;

@@ -20,7 +20,7 @@ use tracing::{info, warn};
 
 use super::outline::Outline;
 use super::writer::{ArchiveWriter, FullCopy, Position};
-use super::{Object, ObjectStore, RestorePoint, UNPOISONED, expiry, guard};
+use super::{Object, ObjectError, ObjectStore, RestorePoint, UNPOISONED, expiry, guard};
 use crate::BackupOptions;
 use member::Archived;
 use node::{AppliedEntries, Handle, lower_priority};
@@ -370,8 +370,10 @@ impl Uploader {
     fn fail(&mut self, failure: &io::Error) {
         let why = failure.to_string();
         // Compare without the object's name, which changes between attempts, so that one cause is logged once.
-        let reason =
-            why.split_once(": ").filter(|(name, _)| Object::parse(name).is_some()).map_or(&*why, |(_, cause)| cause);
+        let reason = match failure.get_ref().and_then(|inner| inner.downcast_ref::<ObjectError>()) {
+            Some(ObjectError { name, cause }) if Object::parse(name).is_some() => cause.as_str(),
+            _ => why.as_str(),
+        };
         if self.problem.as_deref() != Some(reason) {
             warn!("backup failing: {why}");
         }
