@@ -1,5 +1,5 @@
 //! External merge sort, for records that need not fit into memory. A full buffer goes to a temporary file in order of the keys, as a
-//! *run*. Reading merges the runs. Knows nothing of what stands in a record.
+//! *run*. Reading merges the runs. The content of a record is opaque to it.
 //!
 //! ```text
 //! record    u32 length of the key, u32 length of the value, key, value; all numbers little-endian

@@ -1,4 +1,4 @@
-//! Checks of the client's first token: its ticket and its authenticator (RFC 4120, 3.2.3). Knows no earlier login.
+//! Checks of the client's first token: its ticket and its authenticator (RFC 4120, 3.2.3).
 
 use std::time::Duration;
 

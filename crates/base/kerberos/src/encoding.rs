@@ -1,4 +1,4 @@
-//! Conversions of the library's ASN.1 values, and the frame of a GSS-API token (RFC 2743, 3.1). Knows no key.
+//! Conversions of the library's ASN.1 values, and the frame of a GSS-API token (RFC 2743, 3.1).
 
 use std::time::Duration;
 

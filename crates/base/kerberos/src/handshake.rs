@@ -1,4 +1,4 @@
-//! The steps behind the ticket: both sides agree on "no security layer" in signed tokens (RFC 4752, 3.2). Knows no name.
+//! The steps behind the ticket: both sides agree on "no security layer" in signed tokens (RFC 4752, 3.2).
 //!
 //! The tokens are laid out here (RFC 4121, 4.2.6.2), because the library signs none.
 

@@ -1,4 +1,4 @@
-//! Keys of the supported encryption types. The library does all cryptography; this file knows no message.
+//! Keys of the supported encryption types. The library does all cryptography.
 
 use std::fmt;
 

@@ -1,4 +1,4 @@
-//! Keytab files in the format 0x502, which MIT Kerberos, Heimdal, Java and `ktpass` write. Knows no ticket.
+//! Keytab files in the format 0x502, which MIT Kerberos, Heimdal, Java and `ktpass` write.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};

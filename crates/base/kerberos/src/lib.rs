@@ -1,4 +1,4 @@
-//! The server's side of SASL GSSAPI with Kerberos 5 (RFC 4752), without a security layer. It knows no socket, file or KDC.
+//! The server's side of SASL GSSAPI with Kerberos 5 (RFC 4752), without a security layer. It opens no socket or file, and never contacts a KDC.
 //!
 //! - `keytab` reads the service's keys.
 //! - `accept` checks the client's ticket; `handshake` has the remaining steps of a login.

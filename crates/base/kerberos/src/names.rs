@@ -1,4 +1,4 @@
-//! Principals, and the rules of `auth_to_local` that shorten them. Knows no key.
+//! Principals, and the rules of `auth_to_local` that shorten them.
 
 use std::fmt;
 

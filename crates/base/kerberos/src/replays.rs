@@ -1,4 +1,4 @@
-//! A bounded cache of accepted authenticators. Knows no client.
+//! A bounded cache of accepted authenticators.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

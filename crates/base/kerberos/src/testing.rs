@@ -1,4 +1,4 @@
-//! Keytabs and a client for tests, with made-up keys. It knows no KDC: tests with the real one show that these messages are right.
+//! Keytabs and a client for tests, with made-up keys. It contacts no KDC: tests with a real one show that these messages are right.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Text for people: sizes, tables, and escapes for terminals. Knows no colour and no language.
+//! Text for people: sizes, tables, and escapes for terminals.
 
 /// A size in its largest binary unit, such as `1.5 GiB`. It is rounded down to a tenth, so it shows no limit that is not reached.
 #[must_use]

@@ -1,4 +1,4 @@
-//! Reloading of the files that can change while a member runs: passwords, keys and certificates. Knows no format.
+//! Reloading of the files that can change while a member runs: passwords, keys and certificates. The caller parses the content.
 //!
 //! All of them follow one rule:
 //!

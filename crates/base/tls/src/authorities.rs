@@ -1,5 +1,5 @@
 //! The trusted authorities with their dates. rustls does not check the dates of an authority, so each handshake gets only those that
-//! are valid at its time. It knows no file and no connection.
+//! are valid at its time.
 
 use tokio_rustls::rustls::pki_types::{CertificateDer, UnixTime};
 use tokio_rustls::rustls::{CertificateError, Error, RootCertStore};

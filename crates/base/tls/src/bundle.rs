@@ -1,4 +1,4 @@
-//! The certificates of one PEM file: their dates, their fingerprint, and the CAs that two files share. It knows no connection.
+//! The certificates of one PEM file: their dates, their fingerprint, and the CAs that two files share.
 
 use std::path::Path;
 

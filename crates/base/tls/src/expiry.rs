@@ -1,4 +1,4 @@
-//! Validity periods of certificates, and the warnings in the log before they expire. It knows no connection.
+//! Validity periods of certificates, and the warnings in the log before they expire.
 
 use std::path::Path;
 use std::time::Duration;

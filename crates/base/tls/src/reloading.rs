@@ -1,4 +1,4 @@
-//! Configurations of rustls that follow their files, and the certificates that are in use. It knows no connection.
+//! Configurations of rustls that follow their files, and the certificates that are in use.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

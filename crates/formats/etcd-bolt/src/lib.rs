@@ -1,4 +1,4 @@
-//! Database files of bbolt: a B+ tree of named buckets with ordered records. Knows nothing of what stands in them.
+//! Database files of bbolt: a B+ tree of named buckets with ordered records. The content of a record is opaque to it.
 //!
 //! [`BoltFile`] reads a file in bounded memory. [`BoltWriter`] writes one from front to back.
 //!

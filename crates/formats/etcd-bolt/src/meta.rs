@@ -1,4 +1,4 @@
-//! The first two pages of a file: how large it is, and where its tree begins. Knows no other page.
+//! The first two pages of a file: how large it is, and where its tree begins.
 
 use crate::page::{HEADER_BYTES, read_u32, read_u64};
 

@@ -1,4 +1,4 @@
-//! One page of the tree as bytes, every field checked before it is used. Knows no file, and not how pages belong together.
+//! One page of the tree as bytes, every field checked before it is used.
 
 use std::fmt;
 use std::ops::Range;

@@ -1,5 +1,4 @@
-//! Reads the records of a file, a path of pages at a time. Damage of any kind is an error with file and page. Knows nothing of
-//! writing.
+//! Reads the records of a file, a path of pages at a time. Damage of any kind is an error with file and page.
 
 use std::fs::{File, TryLockError};
 use std::io;

@@ -1,5 +1,5 @@
 //! Writes a file from front to back. The first pages name the root, which is the last page: so all records are taken twice, first to
-//! plan the pages and then to write them. Knows nothing of reading.
+//! plan the pages and then to write them.
 
 use std::io::{self, Write};
 

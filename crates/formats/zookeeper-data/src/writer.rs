@@ -1,4 +1,4 @@
-//! Writes a snapshot, from the front to the back. A server that finds it alone in its data folder starts with it. It knows no files.
+//! Writes a snapshot, from the front to the back. A server that finds it alone in its data folder starts with it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};

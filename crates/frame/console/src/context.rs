@@ -1,4 +1,4 @@
-//! Context of one request: its parameters, its user, and the rights of that user in the console. Knows no page.
+//! Context of one request: its parameters, its user, and the rights of that user in the console.
 //!
 //! | right | a user without a session needs | a session that has it |
 //! |---|---|---|

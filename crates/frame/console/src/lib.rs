@@ -12,7 +12,7 @@
 //! | `other_consoles` | the links that a page offers when its member does not answer |
 //! | `assets`, `live` | the style sheet, the script and the icon; streams that keep a page current |
 //!
-//! It knows no protocol: it reads each one through [`frontend::ProtocolView`].
+//! It depends on no protocol: it reads each one through [`frontend::ProtocolView`].
 
 mod assets;
 mod charts;

@@ -1,4 +1,4 @@
-//! Settings of the section `[console]`, with their defaults. Knows no file.
+//! Settings of the section `[console]`, with their defaults.
 
 use std::time::Duration;
 

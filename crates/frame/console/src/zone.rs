@@ -1,4 +1,4 @@
-//! Time zone of the pages: a fixed offset from UTC that the user chooses. Knows no rules of summer time.
+//! Time zone of the pages: a fixed offset from UTC that the user chooses. It does not follow daylight saving time.
 //!
 //! Times stand in many sentences and charts, so the zone belongs to the task of the request. Other tasks and threads show UTC.
 

@@ -1,5 +1,5 @@
 //! The task of one HTTP/2 connection. It reads requests, polls the calls that were woken, and writes their responses, until nothing is left
-//! to do. Knows no method.
+//! to do.
 //!
 //! A client that does not read is asked nothing more: while too many bytes wait for it, no request is read and no call goes on.
 

@@ -1,4 +1,4 @@
-//! Polls rare sources only after they have woken the task. Knows no source.
+//! Polls rare sources only after they have woken the task.
 //!
 //! A task with several sources polls all of them at each wake-up. With thousands of connections, each such poll misses the cache.
 

@@ -1,4 +1,4 @@
-//! The interface between the transport and a protocol. Knows no socket.
+//! The interface between the transport and a protocol.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! The task of a connection that speaks HTTP/1.1. Knows no method.
+//! The task of a connection that speaks HTTP/1.1.
 
 use std::convert::Infallible;
 use std::future::poll_fn;

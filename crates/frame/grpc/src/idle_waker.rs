@@ -1,4 +1,4 @@
-//! Wakes tasks of an idle runtime through its I/O driver. Knows no connection.
+//! Wakes tasks of an idle runtime through its I/O driver.
 //!
 //! A task that another thread wakes goes into the runtime's global queue. The worker that finds it there wakes a second worker, which finds
 //! nothing. That costs three system calls and a context switch. A task that the I/O driver wakes runs on the driver's thread, and wakes no other.

@@ -1,5 +1,5 @@
-//! The gRPC transport: serves HTTP/2 and HTTP/1.1 connections, with flow control, deadlines and a bound on their memory. It knows no
-//! protocol and no method.
+//! The gRPC transport: serves HTTP/2 and HTTP/1.1 connections, with flow control, deadlines and a bound on their memory. It depends on no
+//! protocol.
 //!
 //! A protocol gives [`serve`] one [`Handler`] for each connection. The handler has two paths for calls:
 //!

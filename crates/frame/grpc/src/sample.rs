@@ -1,4 +1,4 @@
-//! The client's side of HTTP/2, as far as the sample requests of a protocol need it (`frontend::definition::sample`). Knows no socket and no method.
+//! The client's side of HTTP/2, as far as the sample requests of a protocol need it (`frontend::definition::sample`).
 
 use std::collections::{BTreeMap, VecDeque};
 

@@ -1,4 +1,4 @@
-//! Accepts connections, and serves each by the version of HTTP that its client speaks. Knows no call.
+//! Accepts connections, and serves each by the version of HTTP that its client speaks.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! A client's socket, with its bytes counted. Knows no request.
+//! A client's socket, with its bytes counted.
 
 use std::io;
 use std::net::SocketAddr;

@@ -1,4 +1,4 @@
-//! The header `grpc-timeout`: the time that a client allows for a call. Knows no call.
+//! The header `grpc-timeout`: the time that a client allows for a call.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! The fast path for unary calls: one uncompressed message in one frame, and a response to it. Knows no method.
+//! The fast path for unary calls: one uncompressed message in one frame, and a response to it.
 
 use std::sync::{Arc, LazyLock};
 

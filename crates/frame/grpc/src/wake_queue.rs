@@ -1,4 +1,4 @@
-//! The wake queue of a connection: it tells the connection's task which calls to poll. Knows nothing of what they do.
+//! The wake queue of a connection: it tells the connection's task which calls to poll.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

@@ -1,4 +1,4 @@
-//! Refuses the requests of web pages. Knows no path.
+//! Refuses the requests of web pages.
 //!
 //! Any page can make its browser send a POST to any address that the browser reaches. The browser then adds the header `Origin`, which
 //! other clients do not send. These ports serve no form, so no such request is wanted. `Host` proves nothing: clients use any DNS name.

@@ -1,4 +1,4 @@
-//! Reads the whole body of an HTTP request within the limits of size, time and memory. Knows no format.
+//! Reads the whole body of an HTTP request within the limits of size, time and memory.
 
 use std::future::poll_fn;
 use std::pin::Pin;

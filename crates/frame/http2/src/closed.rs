@@ -1,5 +1,5 @@
 //! Closed streams, remembered to judge frames that still name them (RFC 9113, section 5.1). A stream that ends in the usual way costs
-//! nothing here. Knows no frame.
+//! nothing here.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::ops::Range;

@@ -1,4 +1,4 @@
-//! The frame format (RFC 9113, section 6). Knows no connection.
+//! The frame format (RFC 9113, section 6).
 
 use bytes::{BufMut, BytesMut};
 

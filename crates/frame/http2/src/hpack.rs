@@ -1,5 +1,5 @@
 //! Header fields, compressed by HPACK (RFC 7541). Requests are read with all that HPACK allows; answers are written without tables,
-//! so they need no memory at either end. Knows no frame.
+//! so they need no memory at either end.
 
 use std::collections::VecDeque;
 use std::sync::Arc;

@@ -1,5 +1,5 @@
 //! HTTP/2 (RFC 9113) for servers, as a plain value: [`Http2Connection`] takes bytes and gives requests, takes answers and gives bytes.
-//! It knows no socket, no clock and no task, and nothing of what is asked.
+//! It does no I/O, reads no clock and spawns no task.
 //!
 //! It exists because of the cost of small calls. With `h2`, `hyper` and `tonic`, nine tenths of a read's CPU time went to those libraries: a
 //! task, a lock and about forty allocations for each call. Here a request costs no task and no lock. Its head is parsed once for all calls

@@ -1,4 +1,4 @@
-//! One stream of a connection: how much either end may still send, and what waits for that. Knows no other stream.
+//! One stream of a connection: how much either end may still send, and what waits for that.
 
 use std::collections::VecDeque;
 

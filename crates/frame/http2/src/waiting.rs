@@ -1,5 +1,4 @@
 //! The streams whose answers wait, in the order in which they can go on. No frame of a client makes it visit all of them.
-//! Knows no frame.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! The heap of one run: its strings and tables, and the budget that all its work is charged to. It knows no instruction.
+//! The heap of one run: its strings and tables, and the budget that all its work is charged to.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;

@@ -1,4 +1,4 @@
-//! The lexer: tokens of Lua 5.1 from bytes, in linear time. It knows no grammar.
+//! The lexer: tokens of Lua 5.1 from bytes, in linear time.
 
 use crate::error::excerpt;
 use crate::{Failure, Heap, StringId, Value, number};

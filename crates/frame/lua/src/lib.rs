@@ -1,4 +1,5 @@
-//! An interpreter of a subset of Lua 5.1, for scripts of clients that the leader runs. It knows no protocol, clock or random number.
+//! An interpreter of a subset of Lua 5.1, for scripts of clients that the leader runs. It depends on no protocol, and uses no clock or
+//! random numbers.
 //!
 //! | bound | means |
 //! |---|---|

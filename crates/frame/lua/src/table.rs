@@ -1,4 +1,4 @@
-//! Tables: a list for the keys from 1, and the other entries in the order of their insertion. It knows no budget.
+//! Tables: a list for the keys from 1, and the other entries in the order of their insertion.
 //!
 //! Invariants: the list does not end with `nil`, and no entry has a key from 1 to the list's length plus 1.
 

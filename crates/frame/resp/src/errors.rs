@@ -1,4 +1,4 @@
-//! Errors that several commands share. Client libraries test for these texts, so they are those of Redis. Knows no data.
+//! Errors that several commands share. Client libraries test for these texts, so they are those of Redis.
 
 use bytes::Bytes;
 

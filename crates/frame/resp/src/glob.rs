@@ -1,4 +1,4 @@
-//! Patterns of `PSUBSCRIBE` and `SCAN`: `*`, `?`, classes such as `[^a-c]`, and `\` before a plain character. Knows no channel.
+//! Patterns of `PSUBSCRIBE` and `SCAN`: `*`, `?`, classes such as `[^a-c]`, and `\` before a plain character.
 
 /// Whether the whole text fits the pattern. It takes at most `pattern.len()` steps for each byte of the text.
 #[must_use]

@@ -1,4 +1,4 @@
-//! Inline commands, as people and health checks send them: words between spaces, with quotes. Knows no command by its name.
+//! Inline commands, as people and health checks send them: words between spaces, with quotes.
 
 use bytes::Bytes;
 

@@ -11,7 +11,7 @@
 //! | `operations` | the clients, the metrics and the login of a port, for the admin address and the console |
 //! | [`sample`] | parts of a sample client, for the kit of tests |
 //!
-//! It knows no key, no table and no command that reads or changes data.
+//! It has no tables, and no command that reads or changes data.
 
 pub mod errors;
 mod glob;

@@ -1,4 +1,4 @@
-//! Numbers as Redis reads and writes them. Knows no command.
+//! Numbers as Redis reads and writes them.
 
 /// Reads a whole number in its only spelling: without a plus, leading zeros or spaces.
 #[must_use]

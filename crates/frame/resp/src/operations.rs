@@ -1,4 +1,4 @@
-//! The parts of a protocol's view that each port with RESP has: clients and metrics. Knows no table.
+//! The parts of a protocol's view that each port with RESP has: clients and metrics.
 
 use frontend::MetricsPage;
 use frontend::view::{Client, Page};

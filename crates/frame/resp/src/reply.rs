@@ -1,4 +1,4 @@
-//! The reader of replies, for the clients of a server. Knows no command.
+//! The reader of replies, for the clients of a server.
 //!
 //! It first finds the end of a reply, looking at each byte once. Only then does it allocate, so an announced length costs nothing.
 

@@ -1,4 +1,4 @@
-//! The reader of commands: arrays of bulk strings, and inline lines. Knows no socket, and no command by its name.
+//! The reader of commands: arrays of bulk strings, and inline lines.
 //!
 //! It allocates only once a command is complete. Until then it tells how large the command can become.
 

@@ -1,4 +1,4 @@
-//! Parts of a [`frontend::definition::sample::SampleClient`] that speaks RESP. Knows no command that stores data.
+//! Parts of a [`frontend::definition::sample::SampleClient`] that speaks RESP.
 
 use crate::{ReplyReader, Value};
 

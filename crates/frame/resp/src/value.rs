@@ -1,4 +1,4 @@
-//! Values of RESP, with the types of its third version. Knows no bytes on the wire.
+//! Values of RESP, with the types of its third version.
 
 use bytes::Bytes;
 

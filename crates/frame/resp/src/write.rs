@@ -1,4 +1,4 @@
-//! The writer of values and commands. Knows no socket.
+//! The writer of values and commands.
 
 use std::fmt::Display;
 use std::io::Write as _;

@@ -1,4 +1,4 @@
-//! The outcome of a scenario of the fault lab, and the rule by which Conclave's is worse than the original's. Knows no protocol.
+//! The outcome of a scenario of the fault lab, and the rule by which Conclave's is worse than the original's.
 
 use std::collections::BTreeSet;
 use std::fmt;

@@ -1,4 +1,4 @@
-//! The `sh` blocks of the manual's pages. Knows no command.
+//! The `sh` blocks of the manual's pages.
 
 /// A block of commands on a page.
 #[derive(Debug, PartialEq, Eq)]

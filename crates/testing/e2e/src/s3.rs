@@ -1,4 +1,4 @@
-//! A real S3 server, SeaweedFS, with one bucket. Tests reach its objects by curl, as a user would. It knows nothing of backups.
+//! A real S3 server, SeaweedFS, with one bucket. Tests reach its objects by curl, as a user would.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};

@@ -1,4 +1,4 @@
-//! Medians and confidence intervals of repeated measurements. Knows no benchmark.
+//! Medians and confidence intervals of repeated measurements.
 
 use std::fmt;
 

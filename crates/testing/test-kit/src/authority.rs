@@ -1,4 +1,4 @@
-//! Certificates in files, and clients that trust them. It knows no listener.
+//! Certificates in files, and clients that trust them.
 
 use std::path::Path;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Requests by HTTP/1.1, each on a connection of its own. It knows no path.
+//! Requests by HTTP/1.1, each on a connection of its own.
 
 use bytes::Bytes;
 use http_body_util::{BodyExt as _, Full};

@@ -1,4 +1,4 @@
-//! Start, stop and status of a member in the test's process. It knows no client.
+//! Start, stop and status of a member in the test's process.
 
 use std::pin::Pin;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! A protocol for tests of whole members. It knows no file and no connection.
+//! A protocol for tests of whole members.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Ports for tests whose members must be told of each other's before they listen. It knows nothing of what will.
+//! Ports for tests whose members must be told of each other's before they listen.
 //!
 //! A port that the system chose is taken again by chance as soon as it is let go: by the next who asks for any, and by every client,
 //! which needs one for its own end of a connection. Then a member that was to start there, or to come back, cannot. So these

@@ -1,4 +1,4 @@
-//! Adds `Content-MD5` to uploads, which buckets with object lock demand. It knows no object.
+//! Adds `Content-MD5` to uploads, which buckets with object lock demand.
 //!
 //! `object_store` only has Amazon's newer checksums, which some servers refuse. Servers may demand that the signature covers the header,
 //! so the request is signed again.

@@ -1,4 +1,4 @@
-//! Client of a bucket: its address, authorities, proxies and retries. It knows no object.
+//! Client of a bucket: its address, authorities, proxies and retries.
 
 use std::collections::BTreeMap;
 use std::io;

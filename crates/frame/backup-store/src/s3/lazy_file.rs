@@ -1,4 +1,4 @@
-//! A file that is first read at the first request, and then follows the rule of [`reload`]. Knows no format.
+//! A file that is first read at the first request, and then follows the rule of [`reload`].
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};

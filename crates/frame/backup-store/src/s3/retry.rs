@@ -1,4 +1,4 @@
-//! Retries of reads with exponential backoff, beyond the quick ones of the client. It knows no request.
+//! Retries of reads with exponential backoff, beyond the quick ones of the client.
 
 use std::io;
 use std::time::{Duration, Instant};

@@ -1,4 +1,4 @@
-//! Verifies servers by `backup.s3_authorities` and the system's authorities. It knows no request.
+//! Verifies servers by `backup.s3_authorities` and the system's authorities.
 //!
 //! OpenSSL marks self-signed certificates with `CA:TRUE`, which rustls refuses for a server. So a certificate that the file itself holds
 //! needs no chain. Its name, its dates and the signature of the handshake are still checked.

@@ -1,4 +1,4 @@
-//! Charts as SVG, with their scales as HTML beside them, so that text never stretches. Knows no request.
+//! Charts as SVG, with their scales as HTML beside them, so that text never stretches.
 //!
 //! | module | job |
 //! |---|---|

@@ -1,4 +1,4 @@
-//! State of all members, for the pages. A page reads the last answers, so a silent member delays none. Knows no HTML.
+//! State of all members, for the pages. A page reads the last answers, so a silent member delays none.
 //!
 //! | module | job |
 //! |---|---|

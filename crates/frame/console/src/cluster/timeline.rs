@@ -1,4 +1,4 @@
-//! Timeline of the members' diaries, and the time of each leader. Knows no clock and no address.
+//! Timeline of the members' diaries, and the time of each leader. It reads no clock.
 
 use std::collections::BTreeMap;
 

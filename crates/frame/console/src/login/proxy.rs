@@ -1,4 +1,4 @@
-//! Single sign-on: the user and the groups that a trusted proxy, such as oauth2-proxy, names in its headers. Knows no session.
+//! Single sign-on: the user and the groups that a trusted proxy, such as oauth2-proxy, names in its headers.
 
 use admin::{Connection, OwnAddress, Role};
 use axum::http::HeaderName;

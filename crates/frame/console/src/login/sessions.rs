@@ -1,4 +1,4 @@
-//! Open sessions, with a limit on their number and their age. The time is passed in. Knows no HTTP.
+//! Open sessions, with a limit on their number and their age. The time is passed in.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;

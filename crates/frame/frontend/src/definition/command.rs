@@ -1,4 +1,4 @@
-//! Commands that a protocol adds to the program's command line. Knows no command by name.
+//! Commands that a protocol adds to the program's command line.
 
 use std::path::Path;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Datasets: the tables that have one name in quotas, loads and reports. Knows no protocol.
+//! Datasets: the tables that have one name in quotas, loads and reports.
 //!
 //! Each front end has its own dataset. Several front ends can also use one [`SharedProtocol`], which the program adds once.
 

@@ -1,4 +1,4 @@
-//! The part of a description that protocols and services share. Knows no port and no table.
+//! The part of a description that protocols and services share.
 
 use settings::Section;
 use state::State;

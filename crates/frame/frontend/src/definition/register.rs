@@ -1,4 +1,4 @@
-//! The register of protocol and table numbers. Knows no protocol.
+//! The register of protocol and table numbers.
 //!
 //! The log and the snapshots hold these numbers, so they never change. Each protocol declares its own, one at a time as it needs
 //! them. [`check`] holds all rules, and each error names a free number.

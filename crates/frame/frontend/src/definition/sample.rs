@@ -1,6 +1,6 @@
 //! Sample requests of a protocol, for the tests that every protocol of the program gets (`crates/conclave/tests/integration/kit`).
 //!
-//! A sample client is a plain value: it makes bytes and reads bytes. It knows no socket, and no test.
+//! A sample client is a plain value: it makes bytes and reads bytes.
 
 /// A request that every protocol has in some form.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,5 +1,4 @@
 //! The description of a service: a part of the program that keeps its data in a protocol's tables, as a client of that protocol does.
-//! Knows no service and no protocol.
 //!
 //! A service has no port, table or number. So the protocol's accounts, quota, backups and exports cover its data, and older members
 //! need not know it.

@@ -1,4 +1,4 @@
-//! The decision log: subject, action, cause and evidence of a leader's decisions, for `conclave why`. Knows no protocol.
+//! The decision log: subject, action, cause and evidence of a leader's decisions, for `conclave why`.
 //!
 //! A record is a row of the protocol's [decision table](state::TableId::decision_table), so it commits with its decision or not at
 //! all. No decision may depend on a record: old records are evicted.

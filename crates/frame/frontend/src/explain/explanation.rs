@@ -1,4 +1,4 @@
-//! Explanations: the answer of a protocol to `conclave why PROTOCOL/SUBJECT`, and the forms of its subjects. Knows no protocol.
+//! Explanations: the answer of a protocol to `conclave why PROTOCOL/SUBJECT`, and the forms of its subjects.
 
 use serde::{Deserialize, Serialize};
 

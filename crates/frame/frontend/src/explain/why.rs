@@ -1,4 +1,4 @@
-//! The route `/PROTOCOL/why` of the admin address, which `conclave why` reads. Knows no protocol.
+//! The route `/PROTOCOL/why` of the admin address, which `conclave why` reads.
 //!
 //! A member explains from the newest state if the leader confirms it in time. Otherwise it explains from its own state and says so,
 //! because people also ask while the cluster has no quorum.

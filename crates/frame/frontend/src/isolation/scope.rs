@@ -1,4 +1,4 @@
-//! The scope of a protocol: its threads, its connections and its panics, which the program tracks without its help. Knows no protocol by name.
+//! The scope of a protocol: its threads, its connections and its panics, which the program tracks without its help.
 //!
 //! Each thread of a protocol is in its [`Scope`]. So [`crate::Incoming`] finds the protocol's limits, and the panic hook finds its counter.
 

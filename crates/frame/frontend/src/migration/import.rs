@@ -1,5 +1,5 @@
 //! Rows of another system on their way into a backup. They keep their numbers, so that its clients find what they remember. Leases are in
-//! memory, and rows are in temporary files. Knows no system.
+//! memory, and rows are in temporary files.
 
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};

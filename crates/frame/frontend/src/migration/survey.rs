@@ -1,4 +1,4 @@
-//! The dry run of a move: the load and the settings of running old servers, as needs that the new file must meet. Knows no system.
+//! The dry run of a move: the load and the settings of running old servers, as needs that the new file must meet.
 
 use std::io;
 use std::path::Path;

@@ -1,5 +1,4 @@
-//! The limit on connections for all protocols together. Each protocol has a reserve, so one protocol cannot take all of it. Knows no
-//! socket.
+//! The limit on connections for all protocols together. Each protocol has a reserve, so one protocol cannot take all of it.
 
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};

@@ -1,5 +1,5 @@
 //! A connection that reads requests and sends answers within the limits of memory and time. The protocol finds the length of a request,
-//! names its cost, and keeps the order of its answers. Knows no format.
+//! names its cost, and keeps the order of its answers.
 //!
 //! Beyond a small buffer, a request is charged before it is read. An answer is charged once the client leaves it unread.
 

@@ -1,5 +1,4 @@
-//! Connections of clients as they come: within the limits on their number, and encrypted where the port asks for it. Knows no
-//! request.
+//! Connections of clients as they come: within the limits on their number, and encrypted where the port asks for it.
 
 use std::fmt;
 use std::future::poll_fn;

@@ -1,4 +1,4 @@
-//! Limits on the number of connections, in all and from one address. Knows no socket.
+//! Limits on the number of connections, in all and from one address.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;

@@ -1,4 +1,4 @@
-//! Ports: their names and offsets, and binding them with errors that say what to do. Knows no protocol.
+//! Ports: their names and offsets, and binding them with errors that say what to do.
 
 use std::io::ErrorKind;
 use std::net::SocketAddr;

@@ -1,5 +1,4 @@
-//! The settings of a protocol's listeners, and their configuration keys: limits on connections and requests, and TLS. Knows no
-//! protocol, and opens no port.
+//! The settings of a protocol's listeners, and their configuration keys: limits on connections and requests, and TLS.
 
 use std::path::Path;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! A reader or writer whose bytes count for a client's connection. They fail once an operator has ended it. Knows no request.
+//! A reader or writer whose bytes count for a client's connection. They fail once an operator has ended it.
 
 use std::io;
 use std::pin::Pin;

@@ -1,4 +1,4 @@
-//! Parses a `multipart/form-data` body that is in memory. Knows no field.
+//! Parses a `multipart/form-data` body that is in memory.
 
 use memchr::memmem;
 

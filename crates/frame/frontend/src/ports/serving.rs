@@ -1,4 +1,4 @@
-//! Serving connections until the member stops, and work that belongs to the leader. Knows no request.
+//! Serving connections until the member stops, and work that belongs to the leader.
 
 use std::future::poll_fn;
 use std::net::SocketAddr;

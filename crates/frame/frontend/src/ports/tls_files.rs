@@ -1,5 +1,5 @@
 //! The files by which a port encrypts, as the configuration names them. Each protocol has these keys in its section, and members
-//! have them for each other. Knows no protocol, and opens no port.
+//! have them for each other.
 
 use std::path::Path;
 

@@ -1,4 +1,4 @@
-//! The rights of a stranger on a protocol's ports, and the credentials that close them in a new cluster. Knows no protocol.
+//! The rights of a stranger on a protocol's ports, and the credentials that close them in a new cluster.
 
 use settings::Section;
 use state::State;

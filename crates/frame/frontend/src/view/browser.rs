@@ -1,4 +1,4 @@
-//! Browsing and editing of a protocol's data, with the rights that the protocol gives the caller. Knows no page and no protocol.
+//! Browsing and editing of a protocol's data, with the rights that the protocol gives the caller.
 //!
 //! The console checks its own roles before each call. It shows and searches values only for callers that may see values.
 //! So names, fields, tables and errors hold no values and no secrets.

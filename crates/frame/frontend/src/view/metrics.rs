@@ -1,4 +1,4 @@
-//! Writer of metrics in the text format of Prometheus, for the member and all protocols. Knows no metric.
+//! Writer of metrics in the text format of Prometheus, for the member and all protocols.
 
 use std::fmt::Write as _;
 use std::time::Duration;

@@ -1,5 +1,5 @@
 //! Typed view of a protocol: its summary, problems, clients and resources, as plain data. The admin address turns them into JSON and
-//! metrics, and `conclave status` into text. Knows no route and no protocol.
+//! metrics, and `conclave status` into text.
 
 mod binary;
 pub mod browser;

@@ -1,4 +1,4 @@
-//! Labels in English and Chinese, which a protocol gives for its collections, figures, fields and problems. Knows no page.
+//! Labels in English and Chinese, which a protocol gives for its collections, figures, fields and problems.
 
 use super::Problem;
 

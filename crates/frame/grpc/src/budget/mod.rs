@@ -1,4 +1,4 @@
-//! The use of `limits.client_memory_bytes` by connections. Knows no method.
+//! The use of `limits.client_memory_bytes` by connections.
 //!
 //! | memory | for | at the limit |
 //! |---|---|---|

@@ -1,4 +1,4 @@
-//! Memory that stays while a client keeps something open. Knows nothing of what it holds.
+//! Memory that stays while a client keeps something open.
 //!
 //! The more a connection holds, the earlier it is refused. So one that leaks streams cannot lock out the others. A connection that is
 //! refused new streams still has some room for short calls.

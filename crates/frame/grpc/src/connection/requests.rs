@@ -1,5 +1,5 @@
 //! The requests of a connection, from their heads until a call has them. A request is refused here if the connection has no memory
-//! for it. Knows no answer.
+//! for it.
 
 use std::future::ready;
 use std::sync::Arc;

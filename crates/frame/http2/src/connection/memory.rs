@@ -1,4 +1,4 @@
-//! The memory of a connection's requests: how much they hold, and the windows that keep it small. Knows no budget.
+//! The memory of a connection's requests: how much they hold, and the windows that keep it small.
 //!
 //! A request may send [`Http2Settings::initial_window`](super::Http2Settings::initial_window) by itself, and more once the server has
 //! admitted it. While many bytes wait, that first window shrinks to a few bytes. So the client holds back its new requests, and the

@@ -1,4 +1,4 @@
-//! The requests of a connection: their heads, their bodies, and the windows for those. Knows no answer.
+//! The requests of a connection: their heads, their bodies, and the windows for those.
 
 use std::cmp::Reverse;
 

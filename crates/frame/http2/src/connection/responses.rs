@@ -1,4 +1,4 @@
-//! The responses of a connection: their parts wait for flow-control windows and for room in the output. Knows no request.
+//! The responses of a connection: their parts wait for flow-control windows and for room in the output.
 //!
 //! A part that waits is the caller's buffer, not a copy. It is dropped when its last byte is in the output.
 

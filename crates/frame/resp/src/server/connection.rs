@@ -1,4 +1,4 @@
-//! One connection: commands in, replies out in the same order. Knows no command about data.
+//! One connection: commands in, replies out in the same order.
 //!
 //! Beyond two small buffers, all that a connection holds is charged to its share: the commands under way, replies that the client does
 //! not read, subscriptions and their messages.

@@ -1,4 +1,4 @@
-//! `AUTH`, `HELLO` and `CLIENT`: the commands about the connection itself. Knows no data.
+//! `AUTH`, `HELLO` and `CLIENT`: the commands about the connection itself.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! The sections of `INFO` that every port has. Knows no data.
+//! The sections of `INFO` that every port has.
 
 use bytes::Bytes;
 

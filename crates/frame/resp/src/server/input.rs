@@ -1,4 +1,4 @@
-//! The commands in the bytes of a connection, and their cost in memory. Knows no command by its name.
+//! The commands in the bytes of a connection, and their cost in memory.
 
 use bytes::Bytes;
 use frontend::FramedConnection;

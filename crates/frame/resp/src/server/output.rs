@@ -1,4 +1,4 @@
-//! The socket of a connection with its unsent replies. Knows no command.
+//! The socket of a connection with its unsent replies.
 
 use std::pin::{Pin, pin};
 use std::time::Duration;

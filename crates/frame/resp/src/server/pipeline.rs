@@ -1,4 +1,4 @@
-//! The commands of one connection that have begun and wait for their replies, in order. Knows no command and no socket.
+//! The commands of one connection that have begun and wait for their replies, in order.
 //!
 //! # Problem
 //!

@@ -1,4 +1,4 @@
-//! `SUBSCRIBE` and its relatives: the subscriptions of one connection. Knows no publisher.
+//! `SUBSCRIBE` and its relatives: the subscriptions of one connection.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

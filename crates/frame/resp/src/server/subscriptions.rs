@@ -1,4 +1,4 @@
-//! The subscribers of all channels and patterns of one member, and the queue of each. Knows no socket.
+//! The subscribers of all channels and patterns of one member, and the queue of each.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};

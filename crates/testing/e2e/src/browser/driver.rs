@@ -1,4 +1,4 @@
-//! ChromeDriver with one headless Chromium, and the commands that WebDriver lacks. Knows no page.
+//! ChromeDriver with one headless Chromium, and the commands that WebDriver lacks.
 
 use std::process::{Command, Stdio};
 

@@ -1,5 +1,5 @@
 //! A case: steps in a form that means the same on both sides. Whatever a server chooses (revisions, ids of leases,
-//! tokens) is named by how it came about. Knows no server.
+//! tokens) is named by how it came about.
 
 /// A revision.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,4 +1,4 @@
-//! Kills of members under two programs with an official client. It knows no language: all programs speak the same lines.
+//! Kills of members under two programs with an official client. The programs of all languages use the same line protocol.
 //!
 //! A program gets the addresses of all members and a port. It listens to the configuration `shared`, subscribes to the service
 //! `orders`, and registers its port there. It keeps its caches in its working directory, which is also its home.

@@ -1,4 +1,4 @@
-//! Gaps in which a server does not list a living instance, computed from samples. It knows no server and no clock.
+//! Gaps in which a server does not list a living instance, computed from samples.
 //!
 //! All times are milliseconds. A sample shows some moment between its request and its response, so each gap has two bounds.
 

@@ -1,4 +1,4 @@
-//! A blocking client of RESP2, for servers, Sentinels and members. Knows no command but `INFO`.
+//! A blocking client of RESP2, for servers, Sentinels and members.
 
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpStream;

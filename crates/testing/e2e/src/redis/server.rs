@@ -1,4 +1,4 @@
-//! The process of a real server or Sentinel, in a temporary folder. Knows no replica set.
+//! The process of a real server or Sentinel, in a temporary folder.
 
 use std::io::{ErrorKind, Write as _};
 use std::path::{Path, PathBuf};

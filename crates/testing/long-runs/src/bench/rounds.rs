@@ -1,4 +1,4 @@
-//! Rounds of two sides in turns, so that a change of the machine's speed affects both. Knows no server.
+//! Rounds of two sides in turns, so that a change of the machine's speed affects both.
 
 use std::time::Instant;
 

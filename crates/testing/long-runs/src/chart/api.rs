@@ -1,4 +1,4 @@
-//! Requests to the API server, through `kubectl proxy`. Knows no application.
+//! Requests to the API server, through `kubectl proxy`.
 
 use std::net::Ipv4Addr;
 use std::process::Stdio;

@@ -1,4 +1,4 @@
-//! An operator's shell with Helm and kubectl, and the commands of the manual. Knows no member.
+//! An operator's shell with Helm and kubectl, and the commands of the manual.
 
 use std::ffi::OsString;
 use std::fs::{self, File};

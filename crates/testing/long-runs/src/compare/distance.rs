@@ -1,4 +1,4 @@
-//! The real round trip through a relay, which is longer than the delay that the relay adds. Knows no server.
+//! The real round trip through a relay, which is longer than the delay that the relay adds.
 
 use std::io::{Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};

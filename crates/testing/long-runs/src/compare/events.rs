@@ -1,4 +1,4 @@
-//! Paces the puts of a watched key, and measures the delay from each put to its events. Knows no protocol.
+//! Paces the puts of a watched key, and measures the delay from each put to its events.
 
 use std::time::{Duration, Instant};
 

@@ -1,4 +1,4 @@
-//! Counts the context switches and the system calls of other processes, with all their threads. Knows no server.
+//! Counts the context switches and the system calls of other processes, with all their threads.
 
 use std::collections::BTreeMap;
 use std::fs;

@@ -1,4 +1,4 @@
-//! Rows of a Markdown table: the medians of each side, and their ratios with confidence intervals. Knows no server.
+//! Rows of a Markdown table: the medians of each side, and their ratios with confidence intervals.
 
 use std::collections::BTreeSet;
 

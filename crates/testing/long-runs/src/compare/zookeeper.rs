@@ -1,4 +1,4 @@
-//! Loads by ZooKeeper's protocol. Each client has a session of its own and some requests in flight. Knows no server.
+//! Loads by ZooKeeper's protocol. Each client has a session of its own and some requests in flight.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};

@@ -1,4 +1,4 @@
-//! The machines of the lab, each with one server, a disk and a clock, and the faults that can hit them. Knows no protocol.
+//! The machines of the lab, each with one server, a disk and a clock, and the faults that can hit them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;

@@ -1,4 +1,4 @@
-//! The time without service, as the clients see it. Knows no protocol.
+//! The time without service, as the clients see it.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};

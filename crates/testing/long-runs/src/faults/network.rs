@@ -1,4 +1,4 @@
-//! Hosts in network namespaces, and cuts between them. Knows no process.
+//! Hosts in network namespaces, and cuts between them.
 //!
 //! Invariant: the lab runs in a network namespace of its own, which has no route to any other network.
 

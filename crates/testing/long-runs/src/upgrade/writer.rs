@@ -1,4 +1,4 @@
-//! A thread that writes numbered items, and the check that each member has all acknowledged ones. Knows no protocol.
+//! A thread that writes numbered items, and the check that each member has all acknowledged ones.
 
 use std::sync::mpsc::{RecvTimeoutError, SyncSender, sync_channel};
 use std::sync::{Arc, Mutex, MutexGuard};

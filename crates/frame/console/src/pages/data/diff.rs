@@ -1,4 +1,4 @@
-//! Differences between two values, by lines. Time, memory and the size of the result have limits. Knows no page.
+//! Differences between two values, by lines. Time, memory and the size of the result have limits.
 
 use std::ops::Range;
 use std::time::{Duration, Instant};

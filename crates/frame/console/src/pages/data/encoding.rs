@@ -1,4 +1,4 @@
-//! Encoding of a value as the text of an editor, and back. Knows no page.
+//! Encoding of a value as the text of an editor, and back.
 //!
 //! A browser sends each line end of a `textarea` as CR LF, and replaces NUL and invalid UTF-8. So the editor names the line ends
 //! of the value, or shows it with escapes. Every value returns unchanged from an editor in which nothing is typed.

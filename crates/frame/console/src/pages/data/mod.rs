@@ -1,4 +1,4 @@
-//! Pages for the data of the protocols: lists, items, histories and changes. They know no protocol, only its typed view.
+//! Pages for the data of the protocols: lists, items, histories and changes. They use only a protocol's typed view.
 //!
 //! | module | job |
 //! |---|---|

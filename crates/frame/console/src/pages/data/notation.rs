@@ -1,4 +1,4 @@
-//! Notations of a value for reading: indented JSON and a hex dump. Knows no page.
+//! Notations of a value for reading: indented JSON and a hex dump.
 
 use std::fmt::Write as _;
 

@@ -1,4 +1,4 @@
-//! Ending a client's connection on the member that holds it: the preview, and the order. Knows no protocol.
+//! Ending a client's connection on the member that holds it: the preview, and the order.
 
 use std::fmt::Display;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Choice of one page of events from several sources, in bounded memory. Knows no HTML and no rights.
+//! Choice of one page of events from several sources, in bounded memory.
 
 use std::cmp::Reverse;
 use std::fmt;

@@ -1,4 +1,4 @@
-//! The decisions of the failure detector, as a plain value. Knows no socket, task or clock.
+//! The decisions of the failure detector, as a plain value. It does no I/O and reads no clock.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;

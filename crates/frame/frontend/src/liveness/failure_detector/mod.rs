@@ -1,4 +1,4 @@
-//! The failure detector for outside processes, such as brokers: it finds dead ones before their leases end. Knows no protocol.
+//! The failure detector for outside processes, such as brokers: it finds dead ones before their leases end.
 //!
 //! A closed connection proves nothing, since the network may have reset it. A port refuses connections only if nothing listens there, so
 //! a process that is slow, paused or cut off never does. The detector therefore *examines* a process after a [`Trigger`]: it probes the

@@ -1,4 +1,4 @@
-//! Counts the members that see a failure too, as a plain value. Knows no socket, task or clock.
+//! Counts the members that see a failure too, as a plain value. It does no I/O and reads no clock.
 
 use std::fmt;
 

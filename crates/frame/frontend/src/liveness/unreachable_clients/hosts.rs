@@ -1,4 +1,4 @@
-//! Decides whether most clients of a protocol are cut off, as a plain value. Knows no socket or clock.
+//! Decides whether most clients of a protocol are cut off, as a plain value. It does no I/O and reads no clock.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;

@@ -1,4 +1,4 @@
-//! Notices that the network drops the packets of most clients. Knows no protocol.
+//! Notices that the network drops the packets of most clients.
 //!
 //! Requests prove nothing, since clients may be idle. But the system of an idle or paused client still acknowledges TCP's packets.
 //! `sockets` reads which clients do not, and `hosts` decides. A client that has moved to another member is not cut off, so a member with

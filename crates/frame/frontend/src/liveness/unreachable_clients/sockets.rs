@@ -1,5 +1,4 @@
 //! Reads Linux's table of TCP sockets. It also has the sockets that a protocol has closed, while the client has not acknowledged that.
-//! Knows no protocol.
 
 use std::collections::BTreeSet;
 use std::fs::File;

@@ -1,4 +1,4 @@
-//! The rates in the lines that show progress. Knows no source.
+//! The rates in the lines that show progress.
 
 use std::time::{Duration, Instant};
 

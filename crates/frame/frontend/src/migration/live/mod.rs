@@ -13,7 +13,7 @@
 //! it read, so an importer can be killed at any moment and the next one goes on exactly there. Leases wait in rows as well, and begin
 //! when the protocol opens: nothing expires before.
 //!
-//! It knows no system and no file. Until the protocol opens, its clients must not be served: the program keeps the ports closed.
+//! Until the protocol opens, its clients must not be served: the program keeps the ports closed.
 
 mod decide;
 pub mod load;

@@ -1,4 +1,4 @@
-//! Sends requests to the ensemble, each exactly once, although members fail and answers are lost. Knows no source.
+//! Sends requests to the ensemble, each exactly once, although members fail and answers are lost.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

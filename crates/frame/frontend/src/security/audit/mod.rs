@@ -1,4 +1,4 @@
-//! The audit log: one line for each login, refusal and change, on the member of the client. Knows no protocol.
+//! The audit log: one line for each login, refusal and change, on the member of the client.
 //!
 //! | module | job |
 //! |---|---|

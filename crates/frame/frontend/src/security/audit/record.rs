@@ -1,4 +1,4 @@
-//! One line of the audit log, and its JSON. Knows no file.
+//! One line of the audit log, and its JSON.
 
 use std::fmt::Write as _;
 use std::time::SystemTime;

@@ -1,4 +1,4 @@
-//! The thread that writes the audit log into a file, onto standard output, or into the member's log. Knows no request.
+//! The thread that writes the audit log into a file, onto standard output, or into the member's log.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write as _};

@@ -1,4 +1,4 @@
-//! Limit on the failed logins of each client address. The time is passed in. Knows no protocol.
+//! Limit on the failed logins of each client address. The time is passed in.
 //!
 //! An attempt counts before the password is checked, so concurrent ones cannot pass the limit. No user is locked out by name:
 //! anybody could then lock out an administrator.

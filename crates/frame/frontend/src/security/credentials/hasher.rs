@@ -1,4 +1,4 @@
-//! Password hashes. bcrypt is slow on purpose, so it runs on threads of low priority, behind a bounded queue. Knows no user.
+//! Password hashes. bcrypt is slow on purpose, so it runs on threads of low priority, behind a bounded queue.
 //!
 //! A correct password is remembered as a keyed hash, until its own hash changes. So thousands of clients that log in after a failover
 //! cost one check for each user and thread. Nacos's client for Node even sends its password with each call.

@@ -1,4 +1,4 @@
-//! One login on a port: its place in the limit on failed logins, and its line in the audit log. Knows no account.
+//! One login on a port: its place in the limit on failed logins, and its line in the audit log.
 //!
 //! Good clients can share an address with one that guesses, so no login is refused for its address. An address with too many failures
 //! gets one check after the other, with a pause after each new wrong password. A client with a stale password repeats it, which is no

@@ -1,4 +1,4 @@
-//! Networks in CIDR notation, and the client of an HTTP request behind trusted proxies. Knows no path.
+//! Networks in CIDR notation, and the client of an HTTP request behind trusted proxies.
 
 use std::net::{IpAddr, SocketAddr};
 

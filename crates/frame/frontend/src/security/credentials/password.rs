@@ -1,4 +1,4 @@
-//! The only user of a port, and the file with its passwords. Knows no request.
+//! The only user of a port, and the file with its passwords.
 
 use std::path::Path;
 

@@ -1,4 +1,4 @@
-//! The prepared rights of the users that have sent a request, within a limit of memory. Knows no kind of right.
+//! The prepared rights of the users that have sent a request, within a limit of memory.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, PoisonError, RwLock};

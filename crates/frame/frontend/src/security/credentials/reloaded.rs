@@ -1,4 +1,4 @@
-//! The problems of files that cannot be reloaded, or have no user. Knows no format.
+//! The problems of files that cannot be reloaded, or have no user.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! The users of a file with a line `user:password` for each password. Knows no right.
+//! The users of a file with a line `user:password` for each password.
 
 use std::collections::BTreeMap;
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! Inputs that the tasks for users and roles have in common: passwords, and the choice of a name. Knows no protocol.
+//! Inputs that the tasks for users and roles have in common: passwords, and the choice of a name.
 
 use super::{BrowseError, BrowseErrorKind, BrowseResult, Input, InputKind, Notice, Sentence, TaskRequest, TaskResult};
 use crate::view::Text;

@@ -1,4 +1,4 @@
-//! Link to the console's own address, for pages that cannot take a password. Knows no page.
+//! Link to the console's own address, for pages that cannot take a password.
 
 use settings::translation::Address;
 

@@ -1,4 +1,4 @@
-//! Deletions in a protocol's history: their groups by time, and the deleted items. Knows no protocol and no page.
+//! Deletions in a protocol's history: their groups by time, and the deleted items.
 //!
 //! An operator knows what is missing, but not since when. A client deletes a subtree in many requests, and others delete
 //! items on purpose. The rule: **deletions are one group until there is a pause of more than five seconds.**

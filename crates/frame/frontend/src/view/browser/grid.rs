@@ -1,5 +1,5 @@
 //! Grid of nodes and shards: the places of replicas, the moves under way and the unplaced replicas. Its size is bounded for any
-//! number of shards. Knows no page and no protocol.
+//! number of shards.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! Restore of the items below a prefix, from the history, a backup or a file. Knows no protocol and no page.
+//! Restore of the items below a prefix, from the history, a backup or a file.
 //!
 //! A restore has three steps: a source lists [`Saved`] items, [`Browser::compare`] tells what each name holds now, and
 //! [`write_all`] writes the chosen ones as a client would. It deletes nothing.

@@ -1,4 +1,4 @@
-//! Tasks of a [`super::Browser`]: work with typed inputs, a preview and a result, such as an import. Knows no page.
+//! Tasks of a [`super::Browser`]: work with typed inputs, a preview and a result, such as an import.
 //!
 //! The console asks for the inputs, shows the preview, and runs the task after a confirmation. Each step comes from a client,
 //! so each one checks the caller's rights, the names and the inputs.

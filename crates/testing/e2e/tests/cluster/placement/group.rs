@@ -1,4 +1,4 @@
-//! The keys of the group `test`, as an operator and a worker use them. It knows only what `docs/placement-protocol.md` says.
+//! The keys of the group `test`, as an operator and a worker use them. It relies only on `docs/placement-protocol.md`.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! The rows with default settings: one key changes again and again, on one server after the other. Knows no request.
+//! The rows with default settings: one key changes again and again, on one server after the other.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! A write, its refusal and a read in each of the eight protocols. Knows no row.
+//! A write, its refusal and a read in each of the eight protocols.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;

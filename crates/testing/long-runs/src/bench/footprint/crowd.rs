@@ -1,4 +1,4 @@
-//! Watches and connections of all protocols on one member, until it refuses more. Knows no limit of the member.
+//! Watches and connections of all protocols on one member, until it refuses more.
 
 use std::any::Any;
 use std::io::Write as _;

@@ -1,4 +1,4 @@
-//! Checked writes and reads that outlast lost connections and elections. Knows no request.
+//! Checked writes and reads that outlast lost connections and elections.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! The members of one server with its default settings, and their highest peak. Knows no load.
+//! The members of one server with its default settings, and their highest peak.
 
 use anyhow::bail;
 use conclave_e2e::ensemble::Ensemble;

@@ -1,4 +1,4 @@
-//! One scene at one size: a fresh server, and the CPU time of each row. Knows no protocol's requests.
+//! One scene at one size: a fresh server, and the CPU time of each row.
 
 use std::cell::RefCell;
 use std::time::{Duration, Instant};

@@ -1,4 +1,4 @@
-//! The members of one row, and a cap on their memory. Knows no request.
+//! The members of one row, and a cap on their memory.
 
 use std::io::{ErrorKind, Read as _, Write as _};
 use std::net::TcpStream;

@@ -1,5 +1,4 @@
-//! Loads that one protocol puts on a cluster. Each function prepares a load, and returns the part that is measured. Knows no quiet
-//! client.
+//! Loads that one protocol puts on a cluster. Each function prepares a load, and returns the part that is measured.
 
 use std::net::TcpStream;
 use std::time::{Duration, Instant};

@@ -1,4 +1,4 @@
-//! Quiet clients: each writes a little at a steady pace, and keeps a lease or session alive. Knows no protocol.
+//! Quiet clients: each writes a little at a steady pace, and keeps a lease or session alive.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

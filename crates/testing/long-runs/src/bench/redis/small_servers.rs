@@ -1,4 +1,4 @@
-//! Thousands of real servers on one machine, in sets of three. Knows no Sentinel.
+//! Thousands of real servers on one machine, in sets of three.
 //!
 //! `conclave_e2e::redis::Server` takes a thread, a queue of 2 MB and a reserved port for each process. These servers share one port,
 //! and each has its own loopback address.

@@ -1,5 +1,5 @@
 //! Present speed of the machine, measured by the two operations that a restart and a copy consist of. A shared one may be several
-//! times slower than an hour before. It knows nothing of the members.
+//! times slower than an hour before.
 
 use std::hint::black_box;
 use std::time::Instant;

@@ -1,4 +1,4 @@
-//! Three nodes with real kubelets, their scheduler and CoreDNS. Knows no application.
+//! Three nodes with real kubelets, their scheduler and CoreDNS.
 //!
 //! | module | job |
 //! |---|---|

@@ -1,4 +1,4 @@
-//! One node: a kubelet and containerd, with their own network, mounts and process numbers. Knows no pod.
+//! One node: a kubelet and containerd, with their own network, mounts and process numbers.
 
 use std::fs;
 use std::path::{Path, PathBuf};

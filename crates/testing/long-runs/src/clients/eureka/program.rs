@@ -1,4 +1,4 @@
-//! Programs with a real client of Eureka. It knows no language: all programs speak the same lines.
+//! Programs with a real client of Eureka. The programs of all languages use the same line protocol.
 //!
 //! A program gets three arguments: the URLs of all members, a port, and the duration of its lease in seconds. It registers the port
 //! as `orders`, with the file `note` of its working directory as the metadata `note`. It renews and fetches each second.

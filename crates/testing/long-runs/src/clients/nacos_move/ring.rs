@@ -1,4 +1,4 @@
-//! Applications with Nacos's Java clients that call each other in a ring, and the faults that they see. It knows no server and no bridge.
+//! Applications with Nacos's Java clients that call each other in a ring, and the faults that they see.
 //!
 //! Each application registers a service, calls the next one, and listens to two configurations. A deployment is one running copy of
 //! it. All deployments with one version of the client share a JVM, which runs `Ring.java`.

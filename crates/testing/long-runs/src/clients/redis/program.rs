@@ -1,4 +1,4 @@
-//! Programs with a real client of Redis. It knows no language: all programs speak the same lines.
+//! Programs with a real client of Redis. The programs of all languages use the same line protocol.
 //!
 //! A program gets two arguments: the addresses of Sentinels, and the name of a replica set. If the name is empty, the only address is
 //! that of a server. `PASSWORD` has the password of Sentinels and servers, if they have one. A program exits at the end of its input.

@@ -1,4 +1,4 @@
-//! The address of a member, and the certificates with which clients log in there. Knows no request.
+//! The address of a member, and the certificates with which clients log in there.
 
 use std::net::SocketAddr;
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! Puts and gets by many clients, each with a connection of its own and some requests in flight. Knows no server.
+//! Puts and gets by many clients, each with a connection of its own and some requests in flight.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

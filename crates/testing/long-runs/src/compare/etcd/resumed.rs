@@ -1,4 +1,4 @@
-//! Watches that begin at an earlier revision, as after a get or a reconnect. Each watches a key of its own. Knows no server.
+//! Watches that begin at an earlier revision, as after a get or a reconnect. Each watches a key of its own.
 
 use std::time::{Duration, Instant};
 

@@ -1,4 +1,4 @@
-//! The state of a cluster before its first load: it serves, and has its users and keys. Knows no server.
+//! The state of a cluster before its first load: it serves, and has its users and keys.
 
 use std::time::Duration;
 

@@ -1,5 +1,4 @@
 //! Updates of node leases as Kubernetes sends them: guarded transactions, and a watch with previous values on each member.
-//! Knows no server.
 //!
 //! Each lane owns its keys and remembers their revisions, so every guard must hold. No other client writes, so each watch must get
 //! exactly one event for each revision.

@@ -1,4 +1,4 @@
-//! Many watches of one key, spread over streams and connections. Knows no server.
+//! Many watches of one key, spread over streams and connections.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! One process of the floor, with one thread and blocking calls. Only [`super::Floor`] starts it. Knows no protocol of a server.
+//! One process of the floor, with one thread and blocking calls. Only [`super::Floor`] starts it.
 
 use std::fs::File;
 use std::io::{Read as _, Write as _};

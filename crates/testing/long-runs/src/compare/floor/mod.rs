@@ -1,4 +1,4 @@
-//! The floor of a line: a leader and two followers on loopback that only make the system calls which the line needs. Knows no server.
+//! The floor of a line: a leader and two followers on loopback that only make the system calls which the line needs.
 //!
 //! For a lone write, the leader sends the put to both followers, and each member writes and syncs it. The leader replies once it and
 //! one follower have synced.

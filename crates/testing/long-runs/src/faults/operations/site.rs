@@ -1,4 +1,4 @@
-//! The deployment: machines with the Debian package, a DNS server, a share for backups, and the operator's commands. Knows no operation.
+//! The deployment: machines with the Debian package, a DNS server, a share for backups, and the operator's commands.
 //!
 //! `node1` has the line that Debian's installer writes to `/etc/hosts`. The others know their names only from DNS.
 //! The workstation has all names in its own `/etc/hosts`, so a fault of DNS hits only the members.

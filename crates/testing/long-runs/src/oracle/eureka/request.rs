@@ -1,4 +1,4 @@
-//! Requests and cases of the oracle. Knows no server.
+//! Requests and cases of the oracle.
 
 use std::fmt;
 

@@ -1,4 +1,4 @@
-//! Comparison of a response with a recorded one. Knows no request.
+//! Comparison of a response with a recorded one.
 
 use serde_json::Value;
 

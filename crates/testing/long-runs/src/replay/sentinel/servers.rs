@@ -1,4 +1,4 @@
-//! The real servers of one story: their data, their disks and their links. Knows no coordinator.
+//! The real servers of one story: their data, their disks and their links.
 //!
 //! Each server logs in at its master as a user of its own. A cut disables such users, which also lasts through restarts.
 

@@ -1,4 +1,4 @@
-//! Requests and replies of `conclave data`, as JSON. Knows no route and no terminal.
+//! Requests and replies of `conclave data`, as JSON.
 
 use frontend::view::browser::deleted::{Deletions, Span};
 use frontend::view::browser::restore::{Moment, Saved, Selection};

@@ -1,5 +1,5 @@
 //! The steps of a load after its commit, of one that clears first, and of one that was given up. Each step is bounded, and leaves all
-//! that the next one needs in rows. It knows no request.
+//! that the next one needs in rows.
 //!
 //! A lease of the backup keeps its ID unless the cluster uses that ID for something else: for another protocol, or for other rows.
 //! A client that holds such a lease would otherwise renew it, and rely on rows that are gone. A load that clears first cannot compare

@@ -1,4 +1,4 @@
-//! Submits the steps of loads that were committed or given up, so that they end without their command. It knows no phase's work.
+//! Submits the steps of loads that were committed or given up, so that they end without their command.
 
 use std::time::Duration;
 

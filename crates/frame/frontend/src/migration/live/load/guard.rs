@@ -1,4 +1,4 @@
-//! Keeps a protocol's decisions away from its tables while a load replaces them. It knows no request.
+//! Keeps a protocol's decisions away from its tables while a load replaces them.
 
 use std::sync::Arc;
 

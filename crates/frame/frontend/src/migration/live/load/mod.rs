@@ -18,7 +18,7 @@
 //! A *reset* is a load of nothing that also forgets the live import, so that a move can begin again.
 //!
 //! Invariant: **no client sees or changes the tables of a closed protocol.** The leader refuses its requests, and front ends get a
-//! handle that ends with their [`generation`]. It knows no protocol: [`LoadRules`] hold what differs between them.
+//! handle that ends with their [`generation`]. [`LoadRules`] hold the differences between protocols.
 
 mod cutover;
 pub(super) mod decide;

@@ -1,4 +1,4 @@
-//! The command's side of a load: stages the rows of a backup, commits, and waits for the end. It knows no file and no terminal.
+//! The command's side of a load: stages the rows of a backup, commits, and waits for the end.
 
 use std::time::Duration;
 

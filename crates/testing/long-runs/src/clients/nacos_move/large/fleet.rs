@@ -1,4 +1,4 @@
-//! Deployments of many services with Nacos's Java clients, and the lifetime of each instance. It knows no bridge.
+//! Deployments of many services with Nacos's Java clients, and the lifetime of each instance.
 //!
 //! Each version of the client has one JVM, which runs `Fleet.java`. Its first line of input is the password. A port identifies an instance.
 //!

@@ -1,4 +1,4 @@
-//! Samples of the instances that each side lists, and the verdict on their gaps. It knows no bridge.
+//! Samples of the instances that each side lists, and the verdict on their gaps.
 
 use std::collections::BTreeSet;
 use std::ops::Range;

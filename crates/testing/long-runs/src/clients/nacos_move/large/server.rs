@@ -1,4 +1,4 @@
-//! Requests of one user to a server of either side. It knows no bridge.
+//! Requests of one user to a server of either side.
 
 use anyhow::{Context as _, bail, ensure};
 use conclave_e2e::nacos::http::{Client, FORM, Response};
