@@ -179,7 +179,7 @@ fn list_keys(state: &State, table: TableId, scan: &mut Scan<'_>, searches_values
     const ELEMENT_BYTES: usize = 256;
     let mut rows = state.range(table, Bound::Included(&scan.start()), Bound::Unbounded);
     while let Some((name, stored)) = rows.next() {
-        let spread = tables::Entry::spread_of(stored).filter(|_| searches_values);
+        let spread = if searches_values { tables::Entry::spread_of(stored) } else { None };
         let lines = spread.map(|spread| text(state, &Data::Spread(spread)));
         let value = lines.as_deref().unwrap_or(stored.value());
         match scan.offer(name, value, KEYS.separator, |row| key_row(state, &row.name, stored)) {

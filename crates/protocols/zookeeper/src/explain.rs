@@ -43,7 +43,10 @@ pub(crate) fn parse_session(text: &str) -> Option<LeaseId> {
         Some(id) => id.strip_prefix("0x").unwrap_or(id),
         None => text.strip_prefix("0x")?,
     };
-    let id = u64::from_str_radix(digits, 16).ok().filter(|_| !digits.starts_with('+'))?;
+    if digits.starts_with('+') {
+        return None;
+    }
+    let id = u64::from_str_radix(digits, 16).ok()?;
     Some(LeaseId(id.cast_signed()))
 }
 

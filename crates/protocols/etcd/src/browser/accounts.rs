@@ -134,7 +134,9 @@ pub(super) fn table(reader: &Reader<'_>, key: &[u8]) -> Option<Table> {
     let mut bytes = 0;
     let mut found = vec![access(ROOT.as_bytes(), [true; 2])];
     let mut roles = reader.state.prefix(AUTH, &[ROLE]);
-    while let Some((name, row)) = roles.next().filter(|_| bytes < SEARCHED_BYTES_MAX) {
+    while let Some((name, row)) = roles.next()
+        && bytes < SEARCHED_BYTES_MAX
+    {
         bytes += name.len() + row.encoded().len();
         let name = &name[1..];
         let is_hidden = |names: &Vec<String>| names.binary_search_by(|other| other.as_bytes().cmp(name)).is_err();

@@ -95,7 +95,8 @@ pub(super) fn count(state: &State, caller: &Caller, folder: &[u8]) -> BrowseResu
 
 /// The top is no folder, so no request deletes all keys by an empty name.
 fn range_of(folder: &[u8]) -> BrowseResult<(Bytes, Bytes)> {
-    let end = after_prefix(folder).filter(|_| folder.last() == Some(&SEPARATOR));
-    let end = end.ok_or_else(|| BrowseError::new(BrowseErrorKind::Invalid, "the name of a folder must end with /"))?;
-    Ok((Bytes::copy_from_slice(folder), end))
+    match after_prefix(folder) {
+        Some(end) if folder.last() == Some(&SEPARATOR) => Ok((Bytes::copy_from_slice(folder), end)),
+        _ => Err(BrowseError::new(BrowseErrorKind::Invalid, "the name of a folder must end with /")),
+    }
 }

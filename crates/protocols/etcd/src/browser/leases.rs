@@ -108,7 +108,7 @@ pub(super) fn read(reader: &Reader<'_>, name: &[u8]) -> BrowseResult<Entry> {
     });
     Ok(Entry {
         tables: vec![Table::new("keys", labels::KEYS, rows)],
-        actions: may_revoke.then_some(REVOKE).into_iter().collect(),
+        actions: if may_revoke { vec![REVOKE] } else { Vec::new() },
         ..Entry::of(with_remaining(reader, id).ok_or(Refusal::LeaseNotFound)?)
     })
 }

@@ -142,6 +142,8 @@ pub(super) async fn write(shared: &Shared, credentials: &Credentials, items: &[S
 
     let count = request.success.len();
     let response = shared.transaction_for(credentials, request).await.map_err(|status| error::of_change(&status))?;
-    let conflict = || BrowseError::new(BrowseErrorKind::Conflict, changes::KEY_CHANGED);
-    response.get_ref().succeeded.then_some(count).ok_or_else(conflict)
+    if !response.get_ref().succeeded {
+        return Err(BrowseError::new(BrowseErrorKind::Conflict, changes::KEY_CHANGED));
+    }
+    Ok(count)
 }

@@ -83,7 +83,8 @@ impl Access {
         let identity = self.cert.as_deref().zip(self.key_file.as_deref());
         let server = |url: &String| {
             let (scheme, address) = url.split_once("://").unwrap_or_default();
-            OldServer::new(address, self.cacert.as_deref().filter(|_| scheme == "https"), identity)
+            let authorities = if scheme == "https" { self.cacert.as_deref() } else { None };
+            OldServer::new(address, authorities, identity)
         };
         self.urls().iter().map(server).collect()
     }

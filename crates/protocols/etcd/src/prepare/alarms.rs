@@ -109,7 +109,7 @@ pub(super) fn set(
         records::alarm(requester, transaction, alarm, is_active);
     }
 
-    let alarms = changed.then_some(alarm).into_iter().collect();
+    let alarms = if changed { vec![alarm] } else { Vec::new() };
     let revision = signed(transaction.state().revision());
     AlarmResponse { header: Some(ResponseHeader { revision, ..ResponseHeader::default() }), alarms }
 }

@@ -1,6 +1,6 @@
 //! Decides on keys: put, delete, compact. Knows nothing of transactions, which use the same steps in their own order.
 
-use state::{HistoryError, LeaseId, Row, State, Transaction};
+use state::{HistoryError, LeaseId, State, Transaction};
 
 use super::{Etcd, header, reply};
 use crate::error::Refusal;
@@ -35,10 +35,20 @@ pub(super) fn verify_put(state: &State, request: &PutRequest) -> Result<(), Refu
 /// Writes a put that was found to be in order.
 pub(super) fn apply_put(transaction: &mut Transaction<'_>, request: &PutRequest) -> PutResponse {
     let needs_before = request.prev_kv || request.ignore_value || request.ignore_lease;
-    let before = needs_before.then(|| transaction.state().get(KEYS, &request.key).cloned()).flatten();
-    let prev_kv = before.as_ref().filter(|_| request.prev_kv).map(|row| key_value(request.key.clone(), row));
-    let value = before.as_ref().filter(|_| request.ignore_value).map_or(&*request.value, |row| row.value());
-    let lease = before.as_ref().filter(|_| request.ignore_lease).map_or(LeaseId(request.lease), Row::lease);
+    let before = if needs_before { transaction.state().get(KEYS, &request.key).cloned() } else { None };
+    let prev_kv = match &before {
+        Some(row) if request.prev_kv => Some(key_value(request.key.clone(), row)),
+        _ => None,
+    };
+    let value = match &before {
+        Some(row) if request.ignore_value => row.value(),
+        _ => &*request.value,
+    };
+    let lease = match &before {
+        Some(row) if request.ignore_lease => row.lease(),
+        _ => LeaseId(request.lease),
+    };
+
     transaction.put(KEYS, &request.key, value, lease);
     PutResponse { header: header(transaction.revision()), prev_kv }
 }
@@ -75,7 +85,9 @@ pub(super) fn delete_range(transaction: &mut Transaction<'_>, request: &DeleteRa
     let (from, to) = range.bounds();
     let mut prev_kvs = Vec::new();
     let mut rows = transaction.state().range(KEYS, from, to);
-    while let Some((key, row)) = rows.next().filter(|_| request.prev_kv) {
+    while let Some((key, row)) = rows.next()
+        && request.prev_kv
+    {
         prev_kvs.push(key_value(bytes::Bytes::copy_from_slice(key), row));
     }
     let deleted = signed_count(transaction.delete_range(KEYS, from, to));

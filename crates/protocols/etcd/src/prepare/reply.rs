@@ -14,8 +14,10 @@ use crate::wire::etcdserverpb::{DeleteRangeRequest, PutRequest, RequestOp, TxnRe
 
 /// Bytes of the key and value that a put replaces and shows.
 pub(crate) fn of_put(state: &State, request: &PutRequest) -> usize {
-    let shown = request.prev_kv.then(|| state.get(KEYS, &request.key)).flatten();
-    shown.map_or(0, |row| request.key.len() + row.value().len())
+    if !request.prev_kv {
+        return 0;
+    }
+    state.get(KEYS, &request.key).map_or(0, |row| request.key.len() + row.value().len())
 }
 
 /// An estimate for a deletion with `prev_kv`.
@@ -60,7 +62,7 @@ pub(super) struct OwnPuts<'r> {
 
 impl<'r> OwnPuts<'r> {
     pub(super) fn put(&mut self, state: &State, request: &'r PutRequest) {
-        let kept = request.ignore_value.then(|| state.get(KEYS, &request.key)).flatten();
+        let kept = if request.ignore_value { state.get(KEYS, &request.key) } else { None };
         self.value_bytes.insert(&request.key, kept.map_or(request.value.len(), |row| row.value().len()));
     }
 

@@ -316,7 +316,7 @@ fn revision_is_there(state: &State, request: &RangeRequest) -> Result<(), Refusa
 
 fn read_within(transaction: &Transaction<'_>, before: Option<&State>, request: &RangeRequest) -> RangeResponse {
     let now = transaction.state();
-    let state = before.filter(|_| request.revision > 0).unwrap_or(now);
+    let state = if request.revision > 0 { before.unwrap_or(now) } else { now };
     let mut response =
         range::answer(state, request).expect("the revision was found to be there before the first write");
     response.header = header(now.revision());

@@ -256,7 +256,7 @@ impl Plan {
         let limited_walk = natural || backward || order == SortOrder::None;
         Plan {
             backward,
-            fetch: limit.filter(|_| limited_walk && filter.absent).map(|limit| limit.saturating_add(1)),
+            fetch: if limited_walk && filter.absent { limit.map(|limit| limit.saturating_add(1)) } else { None },
             filter,
             sort: (!natural && !backward).then_some((target, direction)),
             limit,

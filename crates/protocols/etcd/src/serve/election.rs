@@ -184,7 +184,9 @@ async fn observe(
         let is_watched = now_leading == leading;
         leading = now_leading;
 
-        if let Some(leader) = leader.filter(|_| seen != shown) {
+        if let Some(leader) = leader
+            && seen != shown
+        {
             shown = seen;
             // The buffer for the largest response stays until the stream ends.
             if let Err(status) = resident.try_grow(2 * prefix.len() + prost::Message::encoded_len(&leader)) {

@@ -94,7 +94,9 @@ impl Lease for Shared {
             if keys {
                 permit::lease_keys(view, &caller, id, Access::Read)?;
             }
-            while let Some((table, key)) = rows.next().filter(|_| keys) {
+            while let Some((table, key)) = rows.next()
+                && keys
+            {
                 if table == KEYS {
                     attached.push(bytes::Bytes::copy_from_slice(key));
                 }

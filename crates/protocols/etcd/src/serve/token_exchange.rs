@@ -43,9 +43,10 @@ impl Shared {
     }
 
     async fn learn_uses(&self, age_seconds: u64) -> BTreeSet<NodeId> {
-        let Some(uses) = self.tokens.last_uses().filter(|_| accounts::enabled(&self.handle.view())) else {
+        let Some(uses) = self.tokens.last_uses() else { return BTreeSet::new() };
+        if !accounts::enabled(&self.handle.view()) {
             return BTreeSet::new();
-        };
+        }
         learn(&self.handle, uses, age_seconds, ANSWER_TIMEOUT).await
     }
 }

@@ -86,7 +86,9 @@ pub(super) fn translate(settings: &SourceSettings, this: &Arguments, document: &
     let client = own_client(settings, host.as_deref(), &advertised, &own, document);
     for (flag, kept) in [("advertise-client-urls", &client), ("initial-advertise-peer-urls", &own)] {
         let stated = urls(settings, flag, &mut document.empty());
-        if let Some(setting) = settings.get(flag).filter(|_| stated.len() > 1) {
+        if let Some(setting) = settings.get(flag)
+            && stated.len() > 1
+        {
             document.remark(setting, &format!("a member advertises only one address, {kept}"));
         }
     }
@@ -198,7 +200,9 @@ fn own_client(
     if let Some(address) = stated {
         return address.clone();
     }
-    if let Some(address) = listened.iter().find(is_from_elsewhere).filter(|_| advertised.is_empty()) {
+    if let Some(address) = listened.iter().find(is_from_elsewhere)
+        && advertised.is_empty()
+    {
         return address.clone();
     }
 
@@ -249,8 +253,10 @@ fn members(
 fn number(members: &mut [ListedMember], name: &str, own: Option<u64>) {
     let mut free = (1..).filter(|id| Some(*id) != own);
     for member in members {
-        let stated = own.filter(|_| member.name == name);
-        member.id = stated.or_else(|| free.next()).unwrap_or_default();
+        member.id = match own {
+            Some(id) if member.name == name => id,
+            _ => free.next().unwrap_or_default(),
+        };
     }
 }
 

@@ -38,8 +38,8 @@ pub(super) fn clients(settings: &SourceSettings, document: &mut Document<'_>) {
     let is_encrypted = is_encrypted(settings, "listen-client-urls");
 
     if is_encrypted == Some(false) {
-        let demand = settings.get("client-cert-auth").filter(|_| demands);
-        let own = settings.get("auto-tls").filter(|_| makes_its_own);
+        let demand = if demands { settings.get("client-cert-auth") } else { None };
+        let own = if makes_its_own { settings.get("auto-tls") } else { None };
         for setting in files.into_iter().flatten().chain(demand).chain(own) {
             document.remark(
                 setting,

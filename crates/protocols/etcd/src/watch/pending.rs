@@ -50,7 +50,8 @@ pub(super) enum Source {
 
 /// About the bytes of the event of a change, and of its notice.
 pub(super) fn event_bytes(change: &Change, previous: bool) -> usize {
-    let shown = [change.after.as_ref(), change.before.as_ref().filter(|_| previous)];
+    let before = if previous { change.before.as_ref() } else { None };
+    let shown = [change.after.as_ref(), before];
     EVENT_BYTES
         + change.key.len()
         + shown.into_iter().flatten().map(|row| change.key.len() + row.value().len()).sum::<usize>()
@@ -115,7 +116,7 @@ impl PendingEvents {
                 };
                 Box::new(changes().map(move |change| {
                     let first = || changes().find(|other| other.table == KEYS && other.key == change.key);
-                    (change.table == KEYS && range.contains(&change.key)).then(|| self.event(&change, first)).flatten()
+                    if change.table == KEYS && range.contains(&change.key) { self.event(&change, first) } else { None }
                 }))
             }
         }

@@ -257,7 +257,10 @@ impl<'d> Session<'d> {
             }
 
             let has_room = !self.stream.is_next_large() && responses.has_room(self.stream.next_bytes());
-            let Some(mut response) = has_room.then(|| self.stream.pop()).flatten() else { break };
+            if !has_room {
+                break;
+            }
+            let Some(mut response) = self.stream.pop() else { break };
             events += response.events.len();
             self.shared.complete(&mut response, term);
             responses.send(&response);

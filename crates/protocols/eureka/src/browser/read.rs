@@ -58,7 +58,7 @@ fn offer_applications(scan: &mut Scan<'_>, state: &State, scope: &Scope, query: 
     while let Some((key, _)) = rows.next().filter(|(key, _)| key.starts_with(&in_scope)) {
         let name = application_name(&ServiceName::of_key(key).unwrap_or_default().name);
         let is_wanted = name.as_bytes().starts_with(scan.prefix());
-        let application = is_wanted.then(|| eureka::application(state, scope, &name)).flatten();
+        let application = if is_wanted { eureka::application(state, scope, &name) } else { None };
         let mut work = if is_wanted { APPLICATION_BYTES } else { NAME_BYTES };
 
         if let Some(application) = application.filter(|application| cursor_of(application) == key) {

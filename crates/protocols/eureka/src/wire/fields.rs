@@ -158,8 +158,12 @@ fn number<T: TryFrom<i64>>(text: &str) -> Result<Option<T>, &'static str> {
         return Ok(None);
     }
     let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
-    let whole = whole.parse::<i64>().ok().filter(|_| fraction.bytes().all(|byte| byte.is_ascii_digit()));
-    T::try_from(whole.ok_or("an integer")?).map(Some).map_err(|_| "an integer of 32 bits")
+    match whole.parse::<i64>() {
+        Ok(whole) if fraction.bytes().all(|byte| byte.is_ascii_digit()) => {
+            T::try_from(whole).map(Some).map_err(|_| "an integer of 32 bits")
+        }
+        _ => Err("an integer"),
+    }
 }
 
 /// A time of a lease. Zero and less stand for the default.

@@ -298,10 +298,10 @@ async fn user_of_token(shared: &Shared, caller: &Caller, text: &str) -> Result<S
     // The old servers accept each token with their signature, whatever has issued it. So do the members.
     let is_shared = shared.auth.previous_key(now_milliseconds()).is_some_and(|key| key.has_signed(&token))
         && !is_namesake(shared, &token);
-    let (refusals, cause) = match token.claims.revision.filter(|_| !is_shared) {
-        Some(revision) => (&shared.auth.other_tokens, own_flaw(shared, &token, revision).await),
+    let (refusals, cause) = match token.claims.revision {
+        Some(revision) if !is_shared => (&shared.auth.other_tokens, own_flaw(shared, &token, revision).await),
         // Boxed, so that the future of each request stays small.
-        None => (&shared.auth.foreign_tokens, Box::pin(foreign_flaw(shared, caller, &token)).await?),
+        _ => (&shared.auth.foreign_tokens, Box::pin(foreign_flaw(shared, caller, &token)).await?),
     };
 
     let user = token.claims.user.clone();

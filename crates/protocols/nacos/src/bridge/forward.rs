@@ -121,7 +121,10 @@ async fn remove(shared: &Shared, source: &Source, remove: Remove) -> Result<Remo
 
 /// `rnacos` would take a variant for the formal content.
 fn formal_key(key: &[u8], variant: &str) -> Result<ConfigKey, Error> {
-    ConfigKey::decode(key).filter(|_| variant.is_empty()).ok_or_else(|| not_forwarded("beta and tagged variants"))
+    match ConfigKey::decode(key) {
+        Some(key) if variant.is_empty() => Ok(key),
+        _ => Err(not_forwarded("beta and tagged variants")),
+    }
 }
 
 /// The MD5 at the old servers, or that of a configuration which only the members have.
@@ -129,7 +132,10 @@ async fn present_md5(shared: &Shared, source: &Source, key: &ConfigKey) -> Resul
     let old = source.config(key).await.map_err(failed)?.map(|config| md5_of(&config.content));
     let view = shared.member.view();
     let own = checksums(&view, key).named("").map(|checksum| checksum.md5.clone());
-    Ok(old.or(own.filter(|_| !is_marked(&view, CONFIGS, &key.encode()))))
+    if own.is_some() && is_marked(&view, CONFIGS, &key.encode()) {
+        return Ok(old);
+    }
+    Ok(old.or(own))
 }
 
 fn not_forwarded(changes: &str) -> Error {

@@ -104,7 +104,10 @@ struct Health {
 pub(crate) async fn run(shared: Arc<Shared>) {
     let duty = || {
         let status = shared.member.status();
-        let bridge = rows::bridge(&shared.member.view()).filter(|_| status.leader == Some(status.id))?;
+        let bridge = rows::bridge(&shared.member.view())?;
+        if status.leader != Some(status.id) {
+            return None;
+        }
         Some(((status.term, bridge.session, bridge.generation), bridge))
     };
 
@@ -369,10 +372,13 @@ async fn end_copies(shared: &Shared, bridge: &Bridge) {
 /// The services with ephemeral instances at the old servers.
 fn old_services(state: &State, bridge: &Bridge) -> BTreeSet<ServiceName> {
     let mut rows = state.lease_rows(SessionId(bridge.session).lease());
-    let keys = std::iter::from_fn(|| {
-        rows.next().map(|(table, key)| ServiceName::of_key(key).filter(|_| table == registry::INSTANCES))
-    });
-    keys.flatten().collect()
+    let mut services = BTreeSet::new();
+    while let Some((table, key)) = rows.next() {
+        if table == registry::INSTANCES {
+            services.extend(ServiceName::of_key(key));
+        }
+    }
+    services
 }
 
 /// The cause for which the bridge is broken.

@@ -154,9 +154,13 @@ fn of_deleted_services(
         copied += 1;
         // The instances of an earlier import have no mark. They stay if the old servers have nothing at all.
         if !listed.contains(&name) && (has_mark || !listed.is_empty()) {
-            let changes =
-                removal(state, &name).filter(|_| has_mark).unwrap_or_else(|| service_changes(state, &name, Vec::new()));
-            deleted.extend((!changes.is_empty()).then_some((name, changes)));
+            let changes = match removal(state, &name) {
+                Some(changes) if has_mark => changes,
+                _ => service_changes(state, &name, Vec::new()),
+            };
+            if !changes.is_empty() {
+                deleted.push((name, changes));
+            }
         }
     }
 

@@ -135,8 +135,8 @@ impl Watch {
 
             match keep_illegal(&mut round.findings, namespace, listed)? {
                 Some(listed) => self.note_list(namespace, listed, |key| {
-                    present_md5(run, key)
-                        .filter(|_| missing.contains(key) && configs::present_variants(run, key).is_empty())
+                    let md5 = present_md5(run, key)?;
+                    (missing.contains(key) && configs::present_variants(run, key).is_empty()).then_some(md5)
                 }),
                 None => missing.retain(|key| key.namespace != *namespace),
             }
@@ -337,8 +337,10 @@ impl Item {
             None => return Ok(()),
         };
         // Long polls compare the MD5 of the encrypted content.
-        let stored = found.md5.clone().filter(|_| key.data_id.starts_with("cipher-"));
-        self.md5 = Some(stored.unwrap_or_else(|| md5_of(&found.content)));
+        self.md5 = match &found.md5 {
+            Some(stored) if key.data_id.starts_with("cipher-") => Some(stored.clone()),
+            _ => Some(md5_of(&found.content)),
+        };
         self.rest = found.content.len() / ROUND_BYTES;
         self.is_bare = found.is_bare;
         configs::copy_formal(run, key, present, found).await

@@ -56,7 +56,7 @@ fn list_by_id(view: &State, user: Option<&str>, query: &Query) -> Listing {
         // A search in names decodes only the rows that match.
         let stored = view.get(CONFIGS, found.key);
         let mut is_decoded = in_values;
-        let searched = stored.filter(|_| in_values).map(decode::<Config>);
+        let searched = if in_values { stored.map(decode::<Config>) } else { None };
         let content = searched.as_ref().map_or("", |config| config.content.as_str());
         let flow = scan.offer_at(found.cursor, found.name, content.as_bytes(), |row| {
             is_decoded = true;
@@ -77,7 +77,7 @@ fn list_by_id(view: &State, user: Option<&str>, query: &Query) -> Listing {
                 .field("variants", others(&checksums).map(|checksum| checksum.variant.as_str()).collect::<Vec<_>>())
         });
 
-        scan.charge(stored.filter(|_| is_decoded).map_or(0, |row| row.value().len()));
+        scan.charge(if is_decoded { stored.map_or(0, |row| row.value().len()) } else { 0 });
         flow
     })
 }

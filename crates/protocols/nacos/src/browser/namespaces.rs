@@ -124,7 +124,9 @@ pub(super) fn list(shared: &Shared, caller: &Caller, query: &Query) -> BrowseRes
     // The public namespace has no row, and the empty cursor.
     let mut flow = scan.offer_at(&[], PUBLIC.as_bytes(), &[], |row| describe(&view, &rights, row, &public()));
     let mut rows = view.range(NAMESPACES, Included(&query.start), Unbounded);
-    while let Some((id, stored)) = rows.next().filter(|_| flow.is_continue()) {
+    while let Some((id, stored)) = rows.next()
+        && flow.is_continue()
+    {
         flow = scan.offer_at(id, id, &[], |row| describe(&view, &rights, row, &decode(stored)));
         scan.charge(ROW_BYTES + stored.value().len());
     }

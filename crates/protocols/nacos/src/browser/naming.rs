@@ -241,7 +241,7 @@ pub(super) fn read_service(shared: &Shared, caller: &Caller, name: &[u8]) -> Bro
         .table(Table::new("instances", Text::new("Instances", "实例列表"), instances));
     Ok(Entry {
         value: Some(json(&settings.metadata)),
-        tasks: may_write.then(|| (&EDIT_SERVICE).into()).into_iter().collect(),
+        tasks: if may_write { vec![(&EDIT_SERVICE).into()] } else { Vec::new() },
         subject: Some(format!("service/{service}")),
         clients: Some(Text::new("Subscribers", "订阅者列表")),
         ..entry

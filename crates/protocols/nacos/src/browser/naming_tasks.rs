@@ -134,7 +134,7 @@ impl Present {
                     preview.notices.push(Notice::plain(REMOVED_KEY));
                 }
                 let metadata =
-                    has_new_metadata.then(|| new_override(&self.metadata, overridden, metadata)).transpose()?;
+                    if has_new_metadata { Some(new_override(&self.metadata, overridden, metadata)?) } else { None };
                 metadata.iter().try_for_each(|metadata| naming::check_metadata(metadata, limit))?;
                 Edit::Instance(address.clone(), InstanceUpdate { enabled: None, weight, metadata })
             }

@@ -227,7 +227,10 @@ impl Client {
     pub(super) async fn call(&self, call: Call<'_>) -> Result<Answer, Failure> {
         let token = lock(&self.token).clone();
         let answer = self.send(call, token.as_deref()).await?;
-        let Some((username, password)) = self.login.as_ref().filter(|_| answer.is_denied()) else { return Ok(answer) };
+        let Some((username, password)) = &self.login else { return Ok(answer) };
+        if !answer.is_denied() {
+            return Ok(answer);
+        }
 
         let mut refusal = self.refusal.lock().await;
         if *lock(&self.token) == token {

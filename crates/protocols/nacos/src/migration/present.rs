@@ -51,7 +51,9 @@ pub(super) async fn effect(
 
     let copies: BTreeMap<String, String> =
         if bridged.is_some() { fetch(members, COPIES, None).await? } else { BTreeMap::new() };
-    if let Some(bridged) = bridged.filter(|_| !consent.replace) {
+    if let Some(bridged) = bridged
+        && !consent.replace
+    {
         return with_other_addresses(bridged, &copies, found);
     }
 

@@ -157,7 +157,9 @@ pub(super) fn decide(context: &Context, transaction: &mut Transaction<'_>, reque
             return publish_marked(context, transaction, publish);
         }
         (Change::Remove(mut remove), present) => {
-            remove.cas_md5.take_if(|_| request.guard.is_empty() && present.is_some());
+            if request.guard.is_empty() && present.is_some() {
+                remove.cas_md5 = None;
+            }
             let verdict = configs::remove(context, transaction, &remove);
             if verdict == Verdict::Done && remove.variant.is_empty() {
                 remove.keys.iter().for_each(|key| set_mark(transaction, CONFIGS, key, false));

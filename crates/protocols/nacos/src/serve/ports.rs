@@ -107,7 +107,9 @@ pub(super) fn note_split_connection(transport: &Transport) -> Error {
 fn console_url(secure: &[String], admin: &str, asked: &str) -> Option<String> {
     let mut address = Address::read(admin)?;
     // A single member may know itself only by loopback.
-    if let Some(asked) = Address::read(asked).filter(|_| address.is_loopback()) {
+    if let Some(asked) = Address::read(asked)
+        && address.is_loopback()
+    {
         address.host = asked.host;
     }
     if let Some(url) = secure_console_url(secure, &address.to_string()) {

@@ -115,13 +115,17 @@ fn read(arguments: &Arguments) -> Result<SourceSettings, String> {
     for (place, mut setting) in found.into_iter().enumerate() {
         let name = keys::plain(&setting.name);
         let is_option = place >= in_file;
-        if let Some((property, value)) = container::property(&setting).filter(|_| is_option) {
+        if let Some((property, value)) = container::property(&setting)
+            && is_option
+        {
             settings.insert(&keys::plain(property), SourceSetting { value, ..setting });
         } else if keys::is_known(&name) || !(is_option || is_variable(&setting.name)) {
             let (value, guessed) = resolved(&setting.value, &variables, keys::takes_default(&name));
             // An empty value would count as none.
             setting.value = if value.is_empty() && name.ends_with(".contextpath") { "/".to_owned() } else { value };
-            if let Some(variable) = guessed.filter(|_| !variables.keys().any(|given| keys::plain(given) == name)) {
+            if let Some(variable) = guessed
+                && !variables.keys().any(|given| keys::plain(given) == name)
+            {
                 settings.replaced.push(format!(
                     "{}: the default is taken. If the server has another value, add -D{variable}=VALUE",
                     setting.shown()

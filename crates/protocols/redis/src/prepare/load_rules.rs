@@ -33,8 +33,11 @@ impl LoadRules for RedisLoadRules {
             return None;
         }
         let stays = loaded.is_none_or(|loaded| counter(loaded).is_some_and(|old| counter(present) > Some(old)));
+        if !stays {
+            return None;
+        }
         // The row gets no lease of the present key.
-        Entry::decode(present, LeaseId::NONE).filter(|_| stays).map(|entry| entry.data.encode(None))
+        Entry::decode(present, LeaseId::NONE).map(|entry| entry.data.encode(None))
     }
 
     fn consequences(&self) -> &'static str {

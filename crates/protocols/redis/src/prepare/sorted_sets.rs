@@ -345,7 +345,10 @@ fn range(reader: &Reader<'_>, arguments: &[Bytes], options: RangeOptions) -> Out
     let turned =
         |places: Range<usize>| if options.is_reversed { length - places.end..length - places.start } else { places };
     let ranked = scores.map_or(places(ranks.0, ranks.1, length), |scores| turned(between(reader, &elements, scores)));
-    let (offset, count) = options.limit.filter(|_| options.is_by_score).unwrap_or((0, -1));
+    let (offset, count) = match options.limit {
+        Some(limit) if options.is_by_score => limit,
+        _ => (0, -1),
+    };
     let all_if_negative = |number: i64| usize::try_from(number).unwrap_or(usize::MAX);
     let start = ranked.start.saturating_add(all_if_negative(offset)).min(ranked.end);
 

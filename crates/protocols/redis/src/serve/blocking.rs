@@ -164,7 +164,10 @@ impl Pop<'_> {
         if let (true, Some([Value::Bulk(key), Value::Bulk(element)])) = (departure.has_happened(), reply.as_array()) {
             let deadline = keys.iter().position(|own| own == key).and_then(|index| deadlines[index]);
             // The last element took the key's TTL with it.
-            let lost_ttl = deadline.filter(|_| self.database.get(&view, key).is_none()).map(|at| (at, view.revision()));
+            let lost_ttl = match deadline {
+                Some(at) if self.database.get(&view, key).is_none() => Some((at, view.revision())),
+                _ => None,
+            };
             match self.put_back(key, element, lost_ttl).await {
                 Ok((reply, _)) if reply.is_error() => {
                     let cause = reply.as_error().unwrap_or_default();

@@ -179,7 +179,7 @@ impl Controller {
         let is_overtaken = reason == Reason::Restarted && self.is_overtaken(replica);
 
         // If an operator has promoted a server, that one is taken whatever its flaws. Another choice would make two masters.
-        let successor = self.successor().filter(|_| reason != Reason::Planned);
+        let successor = if reason == Reason::Planned { None } else { self.successor() };
         let is_successor = successor == Some(address);
 
         let has_restarted = !replica.was_master && link.is_none_or(|link| link == Link::NeverUp);
@@ -262,7 +262,11 @@ impl Controller {
             }
             // A server that restarts from an old file is a master with a known replication ID too.
             let was_promoted = replica.was_master || info.replicas.iter().any(|listed| listed.is_online);
-            let known = of(&info.replication_id).or_else(|| of(&info.previous_replication_id)).filter(|_| was_promoted);
+            let known = if was_promoted {
+                of(&info.replication_id).or_else(|| of(&info.previous_replication_id))
+            } else {
+                None
+            };
             // A former master may have returned, or an operator may have promoted a restarted replica before this leader saw it.
             let is_last_resort = info.has_keys()
                 && (matches!(reason, Reason::Refused | Reason::Silent)
@@ -282,7 +286,8 @@ impl Controller {
         let is_of_set = topology.contains(&upstream.master) || info.is_detached();
         // The row misses the ID of a promotion that was given up, and that of a master which ran while no leader watched.
         let has_gone_on = reason != Reason::Restarted && info.follows(&topology.master.address);
-        let known = of(&info.replication_id).or_else(|| of(&info.previous_replication_id).filter(|_| has_gone_on));
+        let known =
+            of(&info.replication_id).or_else(|| if has_gone_on { of(&info.previous_replication_id) } else { None });
         known.or((may_hold_data && is_of_set).then_some(History::Unknown))
     }
 }

@@ -47,11 +47,17 @@ impl Controller {
             return Some((Reason::Restarted, format!("{address} has run ID {}, not {}", info.run_id, master.run_id)));
         }
 
-        if let Some(error) = observed.lasting_write_error(self.options().down_after).filter(|_| info.is_master()) {
+        if let Some(error) = observed.lasting_write_error(self.options().down_after)
+            && info.is_master()
+        {
             return Some((Reason::Unwritable, format!("{address} answers PING with {error}")));
         }
 
-        let upstream = info.upstream.as_ref().filter(|_| !info.is_detached())?;
+        let upstream = info.upstream.as_ref()?;
+        if info.is_detached() {
+            return None;
+        }
+
         // The promotion of the master is under way, and gets its time.
         let since = observed.replica_since?.max(if self.is_reverting() { self.stage().began } else { Duration::ZERO });
         let is_certain = !self.is_reverting() && (self.successor().is_some() || self.deadlocked_master().is_some());
@@ -77,7 +83,8 @@ impl Controller {
     /// The members that get no answer from the master, if only the replicas keep it from counting as failed.
     pub(super) fn members_without_master(&self) -> Option<&str> {
         let is_long = self.silence(&self.topology().master.address) >= self.options().down_after;
-        self.quorum().silence().filter(|_| is_long && self.health().fault().is_none())
+        let members = self.quorum().silence()?;
+        (is_long && self.health().fault().is_none()).then_some(members)
     }
 
     pub(super) fn is_reverting(&self) -> bool {

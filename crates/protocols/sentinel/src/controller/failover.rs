@@ -53,14 +53,19 @@ impl Controller {
 
         // The master waits for data from servers that have no source. It gets its role back, unless it is empty and a
         // replica can replace it.
-        let deadlocked = self.deadlocked_master().filter(|_| reason == Reason::Demoted && !self.is_reverting());
-        if deadlocked.is_some_and(|master| master.has_keys() || best.is_none()) {
+        if let Some(master) = self.deadlocked_master()
+            && reason == Reason::Demoted
+            && !self.is_reverting()
+            && (master.has_keys() || best.is_none())
+        {
             return self.revert("the master is a replica of a replica");
         }
         let Some(best) = best else { return self.go_on_without_candidate(reason, since, &evidence) };
 
         // Better data than those of the best candidate may return. Only an operator accepts their loss before that.
-        if let Some(wait) = self.cause_of_wait(reason, best).filter(|_| !self.is_forced()) {
+        if let Some(wait) = self.cause_of_wait(reason, best)
+            && !self.is_forced()
+        {
             self.obstacle = Some(format!("{wait}; SENTINEL FAILOVER ends the wait: {evidence}"));
             return;
         }

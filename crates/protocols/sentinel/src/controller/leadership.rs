@@ -48,11 +48,15 @@ impl Leadership {
 
     /// Ends the request, and returns the row if one was committed.
     pub(super) fn finish(&mut self, is_success: bool, now: Duration) -> Option<Topology> {
-        let Some(request) = self.request.take().filter(|_| is_success) else {
-            self.retry_at = now + DECISION_RETRY;
-            return None;
-        };
-        self.proven = request.turn;
-        request.topology
+        match self.request.take() {
+            Some(request) if is_success => {
+                self.proven = request.turn;
+                request.topology
+            }
+            _ => {
+                self.retry_at = now + DECISION_RETRY;
+                None
+            }
+        }
     }
 }

@@ -151,7 +151,7 @@ impl Observed {
     /// The evidence that no process listens at the address. A verdict may be late, so the last poll must agree with it.
     pub(super) fn death(&self) -> Option<&str> {
         let is_unreached = self.sample.is_none() && self.refusals >= REFUSALS;
-        let verdict = self.verdict.as_deref().filter(|_| self.refusals > 0);
+        let verdict = if self.refusals > 0 { self.verdict.as_deref() } else { None };
         verdict.or(is_unreached.then_some("the port refused each connection of this leader"))
     }
 
@@ -159,7 +159,7 @@ impl Observed {
     pub(super) fn lasting_write_error(&self, time: Duration) -> Option<&str> {
         let sample = self.sample.as_ref()?;
         let is_lasting = sample.asked_at.saturating_sub(self.unwritable_since?) >= time;
-        sample.info.write_error.as_deref().filter(|_| is_lasting)
+        if is_lasting { sample.info.write_error.as_deref() } else { None }
     }
 
     /// The times that a stall of the member moves.
@@ -274,7 +274,7 @@ impl Observed {
             self.loaded_since.get_or_insert(now);
         }
         self.was_detached |= info.is_detached();
-        self.promoted_in = self.promoted_in.or(self.replica_since.map(|_| turn)).filter(|_| info.is_master());
+        self.promoted_in = if info.is_master() { self.promoted_in.or(self.replica_since.map(|_| turn)) } else { None };
         self.unwritable_since = info.write_error.as_ref().map(|_| self.unwritable_since.unwrap_or(now));
         if info.is_linked() {
             self.linked_in = turn;

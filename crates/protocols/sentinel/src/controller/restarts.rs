@@ -27,8 +27,10 @@ impl Controller {
         }
 
         // After a power cut, the master may only be the last server that starts. So the waits also count from the candidate's load.
-        let started = self.observed(candidate.address).filter(|_| candidate.has_restarted);
-        let age = started.map_or(Duration::MAX, |observed| observed.ready_for(self.now()));
+        let age = match self.observed(candidate.address) {
+            Some(observed) if candidate.has_restarted => observed.ready_for(self.now()),
+            _ => Duration::MAX,
+        };
 
         if let Some(defect) = candidate.outdated {
             let waited = self.now().saturating_sub(self.health().fault()?.began).min(age);

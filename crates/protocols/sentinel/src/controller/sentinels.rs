@@ -51,7 +51,9 @@ impl Sentinels {
     /// Returns whether the Sentinels count as stopped, and forgets their announcement if so.
     pub(super) fn expire(&mut self, mode: Mode, now: Duration) -> bool {
         let are_absent = self.absent_at(mode).is_some_and(|time| now >= time);
-        self.announcement.take_if(|_| are_absent);
+        if are_absent {
+            self.announcement = None;
+        }
         are_absent
     }
 }

@@ -174,7 +174,10 @@ impl Connection {
         } else {
             self.exchange(&pipeline).await.map_err(suggest_tls)?
         };
-        self.login_error = replies[0].as_error().filter(|_| has_login).map(|error| access.shown(error));
+        self.login_error = match replies[0].as_error() {
+            Some(error) if has_login => Some(access.shown(error)),
+            _ => None,
+        };
         Ok(())
     }
 

@@ -53,7 +53,7 @@ impl Shared {
 impl Snapshot<'_> {
     fn set(&self, name: &[u8]) -> Option<ReplicaSet> {
         let is_reserved = name == self.shared.settings.lock_set.as_bytes();
-        tables::replica_set(&self.view, name).or_else(|| is_reserved.then(|| self.shared.lock_set()).flatten())
+        tables::replica_set(&self.view, name).or_else(|| if is_reserved { self.shared.lock_set() } else { None })
     }
 
     /// The reply of `answer`, if the set exists.

@@ -45,7 +45,9 @@ impl Naming {
         let Some(mut name) = self.rules.short_name(client, own_realm) else {
             return Identity::new(SASL, &client.to_string());
         };
-        if let Some(host) = client.host.as_ref().filter(|_| self.keeps_host) {
+        if let Some(host) = &client.host
+            && self.keeps_host
+        {
             name.extend(["/", host]);
         }
         if self.keeps_realm {

@@ -186,8 +186,11 @@ fn first_access(rights: &Rights<'_>, path: &str) -> BrowseResult<Vec<Access>> {
         Ok(Some((deleted_at, None))) => state.get_at(ACCESS, key, deleted_at.saturating_sub(1)).ok().flatten(),
         _ => None,
     };
-    let row =
-        former.filter(|_| rights.is_granted(former, permission::READ)).or_else(|| rights.tree().access_row(parent));
+    let row = if former.is_some() && rights.is_granted(former, permission::READ) {
+        former
+    } else {
+        rights.tree().access_row(parent)
+    };
     let list = row.map(|row| AccessList::parse(row.value()).list).filter(|list| !list.is_empty());
     Ok(list.unwrap_or_else(|| AccessList::open().list))
 }

@@ -147,7 +147,10 @@ impl<'a> Lister<'a> {
         let rights = self.rights;
         let path = path::from_node_key(key);
         let is_searched = self.query.needs_values() && rights.may(&path, READ);
-        let data = NodeValue::parse(row.value()).data.filter(|_| is_searched).unwrap_or_default();
+        let data = match NodeValue::parse(row.value()).data {
+            Some(data) if is_searched => data,
+            _ => &[],
+        };
         let flow = self
             .scan
             .offer_at(key, path.as_bytes(), data, |row| node::describe(rights, &path, self.query.with_deleted, row));

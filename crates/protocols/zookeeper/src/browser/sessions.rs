@@ -46,7 +46,9 @@ pub(super) fn read(shared: &Shared, rights: &Rights<'_>, name: &[u8]) -> BrowseR
     let mut entry = Entry::of(session).table(nodes);
 
     let connection = connections(shared).find(|client| client.session.load(Ordering::Relaxed) == id.0);
-    if let Some(client) = connection.filter(|_| rights.may_see(shared, "wchc")) {
+    if let Some(client) = connection
+        && rights.may_see(shared, "wchc")
+    {
         // The connection's lock is taken for one path at a time.
         let from = |bound: Bound<&str>| client.watches().first_from(bound);
         let watches = std::iter::successors(from(Unbounded), |(path, _)| from(Bound::Excluded(path.as_str())));
@@ -74,7 +76,10 @@ pub(super) fn held_by(shared: &Shared, connection: u64) -> Option<Fields> {
 
 /// The session of an ephemeral node.
 pub(super) fn owner(shared: &Shared, rights: &Rights<'_>, id: LeaseId) -> Option<Table> {
-    let session = row(rights.tree(), id).filter(|_| rights.may_see(shared, "dump"))?;
+    let session = row(rights.tree(), id)?;
+    if !rights.may_see(shared, "dump") {
+        return None;
+    }
     Some(Table::new("owner", Text::new("Owner", "所属会话"), [session.link(SESSIONS, hexadecimal(id.0))]))
 }
 

@@ -73,7 +73,7 @@ pub(super) fn end(
 
     // The answer has the number of a sequential node.
     let is_create = matches!(opcode, OpCode::Create | OpCode::Create2 | OpCode::CreateContainer | OpCode::CreateTtl);
-    let created = (is_create && audit.is_on()).then(|| Reader::new(body).buffer().ok()?).flatten();
+    let created = if is_create && audit.is_on() { Reader::new(body).buffer().ok().flatten() } else { None };
     let audit = if created.is_some() { audit.without_subjects().subjects(created) } else { audit };
 
     match code == Code::NoAuth.number() {

@@ -136,5 +136,5 @@ pub(crate) fn snapshots_sent(handle: &Handle) -> u64 {
 pub(crate) fn leads_since(status: &Status) -> Option<u64> {
     let led = |change: &&node::RoleChange| change.role == MemberRole::Leader && change.term == status.term;
     let since = status.changes.iter().rev().take_while(led).last().map(|change| change.unix_milliseconds);
-    since.filter(|_| status.role == MemberRole::Leader)
+    if status.role == MemberRole::Leader { since } else { None }
 }

@@ -94,7 +94,7 @@ impl ZooKeeperService {
         }
 
         let acceptor = shared.options.tls.clone();
-        let chosen = acceptor.clone().filter(|_| policy == TlsPolicy::Optional);
+        let chosen = if policy == TlsPolicy::Optional { acceptor.clone() } else { None };
         let served = async {
             tokio::join!(
                 serve_ports(&shared, plain, chosen.map_or(TlsMode::Off, TlsMode::Optional), false, &shutdown),

@@ -48,7 +48,11 @@ impl Client {
         }
 
         let mut whole = frames.whole().map_while(PlainRead::of_frame).take(BATCH_READS);
-        let Some(first) = whole.next().filter(|_| self.credentials.is_admitted()) else { return false };
+        let Some(first) = whole.next() else { return false };
+        if !self.credentials.is_admitted() {
+            return false;
+        }
+
         let since = self.counts.arrival();
         let mut reads = Vec::with_capacity(BATCH_READS);
         reads.push(first);

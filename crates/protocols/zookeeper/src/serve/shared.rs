@@ -307,7 +307,7 @@ impl Shared {
             _ => None,
         };
         let is_super = named.is_some_and(|id| *id == proven.id);
-        is_super.then(|| Identity::new(auth::SUPER, "")).into_iter().chain([proven]).collect()
+        if is_super { vec![Identity::new(auth::SUPER, ""), proven] } else { vec![proven] }
     }
 
     /// A password for a new session.

@@ -35,7 +35,9 @@ async fn round(handle: &Handle) {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |time| time.as_millis());
     let mut after = Some(Vec::new());
     let mut left = DELETIONS_PER_ROUND;
-    while let Some(from) = after.filter(|_| left > 0) {
+    while let Some(from) = after
+        && left > 0
+    {
         let view = handle.view();
         let (due, next) = find(&view.state, u64::try_from(now).unwrap_or(u64::MAX), &from);
         let revision = view.revision();

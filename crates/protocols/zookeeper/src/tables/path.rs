@@ -79,9 +79,11 @@ pub(crate) fn node_key(path: &str) -> Option<Vec<u8>> {
 /// Calls `look_up` with the [`node_key`] of a path. A short key takes no allocation.
 pub(crate) fn with_node_key<T>(path: &str, look_up: impl FnOnce(&[u8]) -> T) -> Option<T> {
     let mut short = [0; 128];
-    let Some(key) = short.get_mut(..path.len()).filter(|_| canonical(path) != ROOT) else {
+    if path.len() > short.len() || canonical(path) == ROOT {
         return node_key(path).map(|key| look_up(&key));
-    };
+    }
+
+    let key = &mut short[..path.len()];
     key.copy_from_slice(path.as_bytes());
     key[path.bytes().rposition(|byte| byte == b'/')?] = SEPARATOR;
     Some(look_up(key))

@@ -207,7 +207,9 @@ impl<'a> ReadContext<'a> {
         let prefix = if prefix.trim() == path::ROOT { "" } else { prefix.trim() };
         let mut paths = VectorWriter::new();
         let mut rows = self.state.lease_rows(session);
-        while let Some((table, key)) = rows.next().filter(|_| paths.bytes() <= bytes_max) {
+        while let Some((table, key)) = rows.next()
+            && paths.bytes() <= bytes_max
+        {
             assert_eq!(table, NODES, "only nodes are attached to sessions");
             let path = path::from_node_key(key);
             if path.starts_with(prefix) {

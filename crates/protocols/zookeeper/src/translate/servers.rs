@@ -281,7 +281,13 @@ fn list(servers: &[Server], own: u64, port: Option<u16>, document: &mut Document
             if is_told { client } else { Address::on(&peer.host, client.port) }
         });
         // The others listen where this one does, unless they share its machine.
-        let port = if is_own { port.or(Some(CLIENT_PORT)) } else { port.filter(|_| !is_shared) };
+        let port = if is_own {
+            port.or(Some(CLIENT_PORT))
+        } else if is_shared {
+            None
+        } else {
+            port
+        };
         let guessed = || port.map(|port| Address::on(&peer.host, port));
 
         document.members.push(ListedMember {

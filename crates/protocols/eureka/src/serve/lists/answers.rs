@@ -28,7 +28,7 @@ pub(super) struct Answers {
 impl Answers {
     /// The answer as of `revision` or a later one.
     pub(super) fn get(&self, key: &Key, revision: u64) -> Option<Found> {
-        self.answers.get(key).filter(|_| self.revision >= revision).cloned()
+        if self.revision >= revision { self.answers.get(key).cloned() } else { None }
     }
 
     /// Forgets all answers unless they are of this revision.

@@ -34,7 +34,7 @@ impl Document {
 
     /// The gzip body, if the client accepts one and the document has one.
     pub(super) fn gzip(&self, accepts_gzip: bool) -> Option<&Bytes> {
-        self.gzip.as_ref().filter(|_| accepts_gzip)
+        if accepts_gzip { self.gzip.as_ref() } else { None }
     }
 
     /// The memory that a client keeps alive while it does not read, after the caches have dropped the document.

@@ -209,7 +209,9 @@ fn render(shared: &Shared, renderer: &mut Renderer, key: Key) -> Found {
     let revision = eureka::revision(&view, scope) + pending.changes;
     drop(pending);
     lock(&lists.answers).advance(revision);
-    if let Some(memory_bytes) = shared.member.limits().memory_bytes.filter(|_| key.0.is_whole_list()) {
+    if let Some(memory_bytes) = shared.member.limits().memory_bytes
+        && key.0.is_whole_list()
+    {
         limit_other_lists(lists, renderer, &key, memory_bytes / OTHER_LISTS_PER_MEMORY);
     }
     let (document, instances) = if registrations.is_empty() {

@@ -65,7 +65,11 @@ async fn follow(shared: &Arc<Shared>, peer: &Arc<Peer>) {
                     drop(commit_all(shared, &shared.member, renewals).await);
                     let (names, copies): (Vec<_>, Vec<_>) = copies.into_iter().unzip();
                     let mut results = commit_all(shared, &shared.member, copies).await.unwrap_or_default().into_iter();
-                    left_out.extend(names.into_iter().filter(|_| !matches!(results.next(), Some(Ok(())))));
+                    for name in names {
+                        if !matches!(results.next(), Some(Ok(()))) {
+                            left_out.insert(name);
+                        }
+                    }
                     left_out.extend(differences.update(differing, heard));
                     *lock(&peer.compared) = Some(Ok(left_out));
                 }

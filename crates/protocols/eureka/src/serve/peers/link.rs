@@ -115,7 +115,10 @@ impl PeerSettings {
         let urls = self.addresses().unwrap_or_default();
         let file = |name: &Option<String>| name.as_ref().map(|name| base.join(name));
         let read = |file: PathBuf| Reloaded::open("eureka.peer_credentials_file", move || read_credentials(&file));
-        let authorization = file(&self.credentials_file).filter(|_| !urls.is_empty()).map(read).transpose()?;
+        let authorization = match file(&self.credentials_file) {
+            Some(file) if !urls.is_empty() => Some(read(file)?),
+            _ => None,
+        };
         let authorities =
             file(&self.tls_authorities).unwrap_or_else(|| settings::translation::system_authorities().into());
         let certificate = file(&self.tls_certificate);

@@ -36,7 +36,8 @@ async fn ask(shared: &Shared) {
         let earlier = std::mem::replace(&mut suspects, lacking.map(|member| member.name.clone()).collect());
         // `conclave status` adds up the findings of all members, so only the first one has any.
         let is_first = !answers.iter().any(|(id, answer)| *id < status.id && matches!(answer, PeerAnswer::Answered(_)));
-        *lock(&shared.peers.lacking) = suspects.intersection(&earlier).filter(|_| is_first).cloned().collect();
+        *lock(&shared.peers.lacking) =
+            if is_first { suspects.intersection(&earlier).cloned().collect() } else { Vec::new() };
         tokio::time::sleep(shared.settings.peers.interval).await;
     }
 }

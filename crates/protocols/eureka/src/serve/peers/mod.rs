@@ -202,8 +202,10 @@ impl Shared {
 /// Replicates until it is dropped. It never returns.
 pub(super) async fn run(shared: Arc<Shared>) {
     let mut tasks = JoinSet::new();
-    let doubted = lock(&shared.peers.doubted).take().filter(|_| shared.peers.is_on());
-    if let Some(doubted) = doubted {
+    let doubted = lock(&shared.peers.doubted).take();
+    if let Some(doubted) = doubted
+        && shared.peers.is_on()
+    {
         tasks.spawn(inbox::settle_doubts(Arc::clone(&shared), doubted));
         tasks.spawn(members::watch(Arc::clone(&shared)));
     }

@@ -77,7 +77,9 @@ fn permission_row(state: &State, granted: &Permission) -> Row {
 pub(super) fn list(shared: &Shared, caller: &Caller, collection: &str, query: &Query) -> BrowseResult<Listing> {
     let view = caller.member.view();
     let mut scan = Scan::new(query);
-    if let Some(own) = limited_user(caller).filter(|_| collection == USERS) {
+    if let Some(own) = limited_user(caller)
+        && collection == USERS
+    {
         let _ = scan.offer_row(own.as_bytes(), Row::new(own));
         return Ok(scan.finish());
     }

@@ -246,7 +246,7 @@ fn preview_deletion(state: &State, user: &str) -> Preview {
     let roles = rows::user(state, user).map(|user| user.roles).unwrap_or_default();
     let table = Table::new(ROLES, ROLES_TITLE, roles.iter().map(|role| with_permissions(state, Row::new(role))));
     Preview {
-        tables: Vec::from_iter((!roles.is_empty()).then_some(table)),
+        tables: if roles.is_empty() { Vec::new() } else { vec![table] },
         refusal: (user == ADMINISTRATOR)
             .then(|| Sentence::new("The administrator cannot be deleted.", "不能删除管理员。")),
         token: format!("{roles:?}").into_bytes(),

@@ -76,7 +76,8 @@ pub(super) fn folder(state: &State, caller: &Caller, collection: &str, folder: &
     let names = |offers: &[(&Task, bool)]| offers.iter().filter(|offer| offer.1).map(|offer| offer.0.name).collect();
 
     let writes_anywhere = writing.pattern_count() > 0;
-    let Some((typed, _)) = split_folder(folder).filter(|_| collection != NAMESPACES) else {
+    let parts = if collection == NAMESPACES { None } else { split_folder(folder) };
+    let Some((typed, _)) = parts else {
         let may_create = writes_anywhere && collection == CONFIGURATIONS;
         let tasks = names(&[(&details::CREATE, may_create), (&namespace::CREATE, is_administrator)]);
         return Folder { tasks, is_read_only: !may_create, notices: Vec::new() };

@@ -63,7 +63,7 @@ pub(super) fn keys(step: Step<'_>, action: Action) -> BrowseResult<Vec<ConfigKey
 
     for name in &step.request.names {
         // The folder has named the namespace, by its ID or by its name.
-        let parts = crate::browser::split(name).filter(|_| name.starts_with(&step.request.folder));
+        let parts = if name.starts_with(&step.request.folder) { crate::browser::split(name) } else { None };
         let [_, group, data_id] = parts.ok_or_else(|| invalid("a selected row is no configuration of this folder"))?;
         let key = ConfigKey::new(&namespace, group, data_id);
         config::admit(step.shared, step.caller, action, &key)?;
@@ -81,8 +81,12 @@ fn table(step: Step<'_>, keys: &[ConfigKey]) -> Table {
     let rights = step.rights(Action::Read);
     let row = |key: &ConfigKey| {
         let row = Row::new(short_name(key));
-        let stored = step.state.get(CONFIGS, &key.encode());
-        let Some(head) = stored.filter(|_| rights.allows(resource(key))).map(decode::<Head>) else { return row };
+        let Some(stored) = step.state.get(CONFIGS, &key.encode()) else { return row };
+        if !rights.allows(resource(key)) {
+            return row;
+        }
+
+        let head = decode::<Head>(stored);
         row.link(CONFIGURATIONS, configs::name_of(key))
             .field("type", head.details.kind.as_str())
             .field("description", optional(&head.details.description))

@@ -64,7 +64,9 @@ pub(crate) fn accounts(source: answers::Accounts, settings: &Settings, findings:
             continue;
         }
 
-        if let Some(role) = administrator.filter(|_| username != ADMINISTRATOR) {
+        if let Some(role) = administrator
+            && username != ADMINISTRATOR
+        {
             ALL_DATA_ROLE.clone_into(role);
             let all = Permission { resource: "*".to_owned(), action: "rw".to_owned() };
             accounts.roles.insert(ALL_DATA_ROLE.to_owned(), Role { permissions: vec![all] });

@@ -62,7 +62,9 @@ pub(crate) fn service(
             findings.notes.push(format!("{subject:?}: {cause}"));
         }
         let is_copied = !source.ephemeral && !source.metadata.contains_key(crate::bridge::ORIGIN);
-        if let Some(instance) = findings.take(&subject, instance(source, settings)).filter(|_| is_copied) {
+        if let Some(instance) = findings.take(&subject, instance(source, settings))
+            && is_copied
+        {
             let service = name.clone();
             let client = CLIENT.to_owned();
             registrations.push(Action::from(Register { service, instance, timeouts: None, client }));

@@ -139,7 +139,7 @@ impl Source {
         ];
         let answer: serde_json::Value =
             self.client.call(Call::new(&Method::PUT, "/v1/ns/instance/beat", &query)).await?.json()?;
-        Ok(answer["clientBeatInterval"].as_u64().filter(|_| answer["code"] == BEAT_ACCEPTED))
+        Ok(if answer["code"] == BEAT_ACCEPTED { answer["clientBeatInterval"].as_u64() } else { None })
     }
 
     async fn unmark(&self, service: &ServiceName, address: &Address, is_ephemeral: bool) -> Result<(), Failure> {

@@ -191,7 +191,9 @@ async fn add(
     }
 
     // The response is then a success, which names no limit.
-    if let Some(key) = over_limit.filter(|_| !added.is_empty()) {
+    if let Some(key) = over_limit
+        && !added.is_empty()
+    {
         caller.member.note_limit(key);
     }
     match refusal {

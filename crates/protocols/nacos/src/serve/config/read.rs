@@ -62,7 +62,7 @@ pub(crate) async fn query(
     names::check_variant(&Variant::of_tag(tag))?;
     shared.configs.queries.fetch_add(1, Ordering::Relaxed);
     let is_recent = shared.member.status().can_read;
-    let mut found = is_recent.then(|| variant_of(caller, &shared.member.view(), key, tag)).flatten();
+    let mut found = if is_recent { variant_of(caller, &shared.member.view(), key, tag) } else { None };
     if found.is_none() {
         let view = newest_view(shared).await;
         found = variant_of(caller, &view, key, tag);

@@ -118,10 +118,16 @@ impl Call {
         let token = self.header("authorization").filter(|value| value.starts_with("Bearer "));
         let token = token.or_else(|| self.header("accesstoken")).or_else(|| self.parameters.get("accessToken"));
         // In the calls on accounts, these parameters name the account that changes.
-        let [username, password] =
-            ["username", "password"].map(|name| self.parameters.get(name).filter(|_| area != Area::Auth));
-        let basic =
-            self.header("authorization").filter(|_| area == Area::Prometheus).and_then(prometheus::basic_credentials);
+        let [username, password] = if area == Area::Auth {
+            [None, None]
+        } else {
+            ["username", "password"].map(|name| self.parameters.get(name))
+        };
+        let basic = if area == Area::Prometheus {
+            self.header("authorization").and_then(prometheus::basic_credentials)
+        } else {
+            None
+        };
         let (username, password) =
             basic.as_ref().map_or((username, password), |(name, password)| (Some(name), Some(password)));
 

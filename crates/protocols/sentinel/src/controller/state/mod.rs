@@ -251,7 +251,8 @@ impl Controller {
 
     /// The same, unless the server has since been silent for `limit`.
     pub(super) fn recent_info(&self, server: &Server, limit: Duration) -> Option<&Info> {
-        self.info(server).filter(|_| self.silence(&server.address) < limit)
+        let info = self.info(server)?;
+        (self.silence(&server.address) < limit).then_some(info)
     }
 
     pub(super) fn silence(&self, address: &Address) -> Duration {

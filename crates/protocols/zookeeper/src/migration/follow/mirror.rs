@@ -114,7 +114,9 @@ impl Mirror {
                 to = Some(row.key);
                 break;
             }
-            if let Some(id) = session_of(&row.key).filter(|_| table == SESSIONS) {
+            if let Some(id) = session_of(&row.key)
+                && table == SESSIONS
+            {
                 batch.lease(id, self.timeout_milliseconds(id.0).unwrap_or_default().into());
             }
             batch.row(table, &row.key, &row.value, row.numbers);
@@ -196,7 +198,9 @@ impl Mirror {
             let before = if was_there { usage_of(*bytes_before) } else { Usage::default() };
             let more = Usage { count: now.count - before.count, bytes: now.bytes - before.bytes };
 
-            if let Some((parent, _)) = path::split(path).filter(|_| more.count != 0) {
+            if let Some((parent, _)) = path::split(path)
+                && more.count != 0
+            {
                 let count = self.children.entry(parent.to_owned()).or_default();
                 *count = if more.count > 0 { *count + 1 } else { *count - 1 };
                 if *count == 0 {

@@ -66,7 +66,10 @@ impl Client {
             frames.limit = self.shared.keeper_request_bytes;
         }
         if self.requests.next.is_none() {
-            let Some(head) = frames.head()?.filter(|_| self.memory_wait.is_none()) else { return Ok(false) };
+            let Some(head) = frames.head()? else { return Ok(false) };
+            if self.memory_wait.is_some() {
+                return Ok(false);
+            }
             let identity_bytes = self.credentials.identities().iter().map(Identity::bytes).sum();
             self.memory_wait = self.requests.admit(head, identity_bytes, self.queue.has_reads());
             if self.requests.next.is_none() {

@@ -205,7 +205,7 @@ pub(super) fn capacity(call: &Call) -> Reply {
     }
 
     let tenant = optional(namespace(call));
-    let group = call.parameters.get(group_parameter(call)).filter(|_| tenant.is_none());
+    let group = if tenant.is_none() { call.parameters.get(group_parameter(call)) } else { None };
     if tenant.is_none() && group.is_none() {
         if call.version == Version::V1 {
             let refusal =

@@ -80,8 +80,8 @@ pub(super) async fn client_metrics(call: &Call) -> Reply {
     let group = call.parameters.text(group_parameter(call));
     let data_id = call.parameters.text("dataId");
     let key = ConfigKey::new(namespace(call), group, data_id).group_key(namespace(call));
-    let kinds = ["cacheData", "snapshotData"].into_iter().filter(|_| !data_id.is_empty());
-    let request = MetricsRequest { metrics_keys: kinds.map(|kind| MetricsKey { kind, key: &key }).collect() };
+    let kinds: &[&str] = if data_id.is_empty() { &[] } else { &["cacheData", "snapshotData"] };
+    let request = MetricsRequest { metrics_keys: kinds.iter().map(|&kind| MetricsKey { kind, key: &key }).collect() };
     let push = Push::new("ClientConfigMetricRequest", "config", &request);
 
     let deadline = Instant::now() + call.shared.settings.connection.push_timeout;

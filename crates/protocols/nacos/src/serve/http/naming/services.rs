@@ -112,9 +112,11 @@ impl Detail {
     /// Nacos's `ServiceDetailInfo`. Only version 3 calls the namespace `namespaceId`.
     pub(super) fn to_json(&self, version: Version, has_hosts: bool) -> Value {
         let mut hosts: BTreeMap<&str, Vec<Host>> = BTreeMap::new();
-        for listed in self.instances.iter().filter(|_| has_hosts) {
-            let host = Host { valid: Some(listed.instance.healthy), ..Host::new(&self.name, listed.clone()) };
-            hosts.entry(&listed.instance.address.cluster).or_default().push(host);
+        if has_hosts {
+            for listed in &self.instances {
+                let host = Host { valid: Some(listed.instance.healthy), ..Host::new(&self.name, listed.clone()) };
+                hosts.entry(&listed.instance.address.cluster).or_default().push(host);
+            }
         }
 
         let clusters = self.clusters().into_iter().map(|(name, cluster)| {
