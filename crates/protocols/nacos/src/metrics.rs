@@ -69,8 +69,7 @@ pub(crate) struct Counters {
     longest_push_milliseconds: AtomicU64,
     grpc_requests: Mutex<Calls>,
     http_requests: [[HttpRequests; METHODS.len()]; URIS.len()],
-    /// The ticks at the end of the last measurement, and its result.
-    cpu: Mutex<(Ticks, f64)>,
+    cpu: Mutex<CpuMeasurement>,
 }
 
 impl Counters {
@@ -104,13 +103,21 @@ impl Counters {
     /// The busy part of the machine's processors since the last measurement, from 0 to 1.
     pub(crate) fn cpu_usage(&self, machine: &Machine) -> f64 {
         let mut last = self.cpu.lock().unwrap_or_else(PoisonError::into_inner);
-        let all = machine.ticks.all.saturating_sub(last.0.all);
+        let all = machine.ticks.all.saturating_sub(last.ticks.all);
         if all >= USAGE_TICKS_MIN {
-            let idle = machine.ticks.idle.saturating_sub(last.0.idle).min(all);
-            *last = (machine.ticks, (all - idle) as f64 / all as f64);
+            let idle = machine.ticks.idle.saturating_sub(last.ticks.idle).min(all);
+            *last = CpuMeasurement { ticks: machine.ticks, usage: (all - idle) as f64 / all as f64 };
         }
-        last.1
+        last.usage
     }
+}
+
+/// The last result of [`Counters::cpu_usage`].
+#[derive(Debug, Default)]
+struct CpuMeasurement {
+    /// The ticks at its end.
+    ticks: Ticks,
+    usage: f64,
 }
 
 #[derive(Clone, Copy, Debug, Default)]

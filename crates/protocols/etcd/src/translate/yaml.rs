@@ -35,10 +35,10 @@ pub(super) fn read(file: &str, text: &str) -> Result<Vec<(String, SourceSetting)
 
 /// What is open at the present place of the document.
 enum Open {
-    /// A mapping, and whether its next scalar is a key.
-    Mapping(bool),
+    /// A mapping. With `awaits_key`, its next scalar is a key.
+    Mapping { awaits_key: bool },
     /// A list, with the values so far and the line where it begins.
-    List(Vec<String>, usize),
+    List { values: Vec<String>, line: usize },
 }
 
 struct Reading<'a> {
@@ -61,26 +61,26 @@ impl Reading<'_> {
                 let is_none = style == ScalarStyle::Plain && ["", "~", "null"].contains(&value.to_lowercase().as_str());
                 let value = if is_none { String::new() } else { value.trim().to_owned() };
                 match self.open.last_mut() {
-                    Some(Open::Mapping(awaits_key @ true)) => {
+                    Some(Open::Mapping { awaits_key: awaits_key @ true }) => {
                         *awaits_key = false;
                         self.path.push(value);
                     }
-                    Some(Open::Mapping(false)) => {
+                    Some(Open::Mapping { awaits_key: false }) => {
                         self.state(place, value);
                         self.close_value();
                     }
-                    Some(Open::List(values, _)) => values.push(value),
+                    Some(Open::List { values, .. }) => values.push(value),
                     None => return Err(format!("{place}the file contains no keys: write `key: value`")),
                 }
             }
-            Event::MappingStart(..) => self.open.push(Open::Mapping(true)),
-            Event::SequenceStart(..) => self.open.push(Open::List(Vec::new(), line)),
+            Event::MappingStart(..) => self.open.push(Open::Mapping { awaits_key: true }),
+            Event::SequenceStart(..) => self.open.push(Open::List { values: Vec::new(), line }),
             Event::MappingEnd => {
                 self.open.pop();
                 self.close_value();
             }
             Event::SequenceEnd => {
-                if let Some(Open::List(values, line)) = self.open.pop() {
+                if let Some(Open::List { values, line }) = self.open.pop() {
                     self.state(format!("{}:{line}: ", self.file), values.join(","));
                 }
                 self.close_value();
@@ -95,7 +95,7 @@ impl Reading<'_> {
 
     /// The value of a key is complete.
     fn close_value(&mut self) {
-        if let Some(Open::Mapping(awaits_key)) = self.open.last_mut() {
+        if let Some(Open::Mapping { awaits_key }) = self.open.last_mut() {
             *awaits_key = true;
             self.path.pop();
         }

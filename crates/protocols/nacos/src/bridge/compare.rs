@@ -166,8 +166,8 @@ async fn wait_for_rounds(run: &Run) -> Result<(), Failure> {
     while rounds().into_iter().zip(before).any(|(now, before)| now < before + 2) {
         tokio::time::sleep(PAUSE / 10).await;
     }
-    let failing = run.lock_health().iter().find_map(|health| health.failing.clone());
-    failing.map_or(Ok(()), |(_, cause)| Err(Failure::Broken(cause)))
+    let cause = run.lock_health().iter().find_map(|health| Some(health.failing.as_ref()?.cause.clone()));
+    cause.map_or(Ok(()), |cause| Err(Failure::Broken(cause)))
 }
 
 #[cfg(test)]

@@ -96,8 +96,14 @@ struct Health {
     refusals: Option<Findings>,
     /// The number of rounds that have ended.
     rounds: u64,
-    /// The start of the failures in a row, and the last one.
-    failing: Option<(Instant, String)>,
+    failing: Option<Failing>,
+}
+
+/// Rounds that have failed in a row.
+struct Failing {
+    since: Instant,
+    /// The cause of the last failure.
+    cause: String,
 }
 
 /// Runs the bridge whenever there is one and this member leads, until the future is dropped.
@@ -204,8 +210,8 @@ impl Run {
         match outcome {
             Ok(findings) => *health = Health { refusals: Some(findings), rounds: health.rounds, failing: None },
             Err(failure) => {
-                let since = health.failing.take().map_or_else(Instant::now, |(since, _)| since);
-                health.failing = Some((since, failure.to_string()));
+                let since = health.failing.take().map_or_else(Instant::now, |failing| failing.since);
+                health.failing = Some(Failing { since, cause: failure.to_string() });
             }
         }
     }
@@ -235,8 +241,8 @@ impl Run {
         let health = self.lock_health();
         let mut failing = health.iter().filter_map(|health| health.failing.as_ref());
         let failure = failing
-            .find(|(since, _)| since.elapsed() >= TOLERANCE)
-            .map(|(_, cause)| format!("{cause} (seen by the leader, {})", self.shared.member.status().name));
+            .find(|failing| failing.since.elapsed() >= TOLERANCE)
+            .map(|Failing { cause, .. }| format!("{cause} (seen by the leader, {})", self.shared.member.status().name));
         if failure.is_none() && health[Side::Instances as usize].refusals.is_none() {
             return None;
         }

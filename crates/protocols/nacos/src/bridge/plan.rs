@@ -182,8 +182,10 @@ pub(super) struct Plan {
     copied: Option<Vec<Instance>>,
     empty_since: Option<u64>,
     last_time: u64,
-    /// The last list of the old servers: its length, and whether it had a copy.
-    last_list: (usize, bool),
+    /// The length of the last list of the old servers.
+    last_length: usize,
+    /// Whether that list had a copy.
+    had_copy: bool,
     /// The time at which the old servers have lost their instances.
     loss_time: u64,
     /// The copies at the members whose clients have not returned since then.
@@ -317,7 +319,8 @@ impl Plan {
     /// A restarted server has lost the copies too, or all of several instances. Its clients return one by one.
     fn note_loss(&mut self, now: u64, here: &Here, old: &[Old]) {
         let has_copy = old.iter().any(|row| row.is_copy_of(&self.ensemble));
-        let (count, had_copy) = std::mem::replace(&mut self.last_list, (old.len(), has_copy));
+        let count = std::mem::replace(&mut self.last_length, old.len());
+        let had_copy = std::mem::replace(&mut self.had_copy, has_copy);
         let wants_copy = self.sent.values().any(|sent| matches!(sent, Sent::Registered(_)));
         if std::mem::take(&mut self.expects_loss)
             || (had_copy && wants_copy && !has_copy)

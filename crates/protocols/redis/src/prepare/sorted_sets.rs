@@ -15,8 +15,19 @@ use crate::tables::{Data, Shape};
 /// A score and a member. No score is NaN, so they have a total order.
 type Element<'a> = (f64, &'a [u8]);
 pub(super) type SortedSet<'a> = Elements<Element<'a>>;
-/// The least and the greatest score of a range, and whether it includes each.
-type Scores = ((f64, bool), (f64, bool));
+
+/// A range of scores.
+#[derive(Clone, Copy)]
+struct Scores {
+    least: ScoreBound,
+    most: ScoreBound,
+}
+
+#[derive(Clone, Copy)]
+struct ScoreBound {
+    score: f64,
+    is_included: bool,
+}
 
 /// A missing key is an empty sorted set.
 pub(super) fn sorted_set<'r>(reader: &Reader<'_>, row: Option<&'r Row>) -> Outcome<SortedSet<'r>> {
@@ -48,9 +59,9 @@ fn between(reader: &Reader<'_>, elements: &SortedSet<'_>, scores: Scores) -> Ran
         }
         SortedSet::Spread(spread) => spread.rank(reader.state, bound, counts_equal),
     };
-    let ((least, has_least), (most, has_most)) = scores;
-    let end = rank(most, has_most);
-    rank(least, !has_least).min(end)..end
+    let Scores { least, most } = scores;
+    let end = rank(most.score, most.is_included);
+    rank(least.score, !least.is_included).min(end)..end
 }
 
 pub(super) fn at(reader: &Reader<'_>, elements: &SortedSet<'_>, places: Range<usize>) -> Vec<(f64, Bytes)> {
@@ -98,10 +109,11 @@ fn score(word: &[u8]) -> Outcome<f64> {
 /// A `(` before a bound excludes it.
 fn scores(least: &[u8], most: &[u8]) -> Outcome<Scores> {
     let bound = |word: &[u8]| match word.strip_prefix(b"(") {
-        Some(number) => double(number).map(|score| (score, false)),
-        None => double(word).map(|score| (score, true)),
+        Some(number) => double(number).map(|score| ScoreBound { score, is_included: false }),
+        None => double(word).map(|score| ScoreBound { score, is_included: true }),
     };
-    bound(least).zip(bound(most)).ok_or_else(|| Refusal::error("ERR min or max is not a float"))
+    let (least, most) = bound(least).zip(bound(most)).ok_or_else(|| Refusal::error("ERR min or max is not a float"))?;
+    Ok(Scores { least, most })
 }
 
 pub(super) fn zscore(reader: &Reader<'_>, arguments: &[Bytes]) -> Outcome {

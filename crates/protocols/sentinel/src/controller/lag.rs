@@ -8,11 +8,18 @@ use super::{Controller, Server};
 /// A replica lags if it needs this time to reach an offset of its master.
 const LAG_LIMIT: Duration = Duration::from_secs(4);
 
+/// An offset of the master that a replica must reach.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Goal {
+    offset: u64,
+    /// The time since which the offset is known.
+    pub(super) since: Duration,
+}
+
 /// The progress of one replica, while the master is healthy.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Progress {
-    /// An offset of the master that the replica must reach, and the time since which it is known.
-    pub(super) goal: Option<(u64, Duration)>,
+    pub(super) goal: Option<Goal>,
     /// `None` until the replica has reached or missed a goal.
     pub(super) is_lagging: Option<bool>,
 }
@@ -20,10 +27,11 @@ pub(super) struct Progress {
 impl Progress {
     /// `reached` is `None` for a replica without a link.
     pub(super) fn note(&mut self, reached: Option<u64>, master_offset: u64, now: Duration) {
-        let (goal, since) = *self.goal.get_or_insert((master_offset, now));
-        let is_late = now >= since + LAG_LIMIT;
-        if let Some(offset) = reached.filter(|offset| *offset >= goal) {
-            self.goal = Some((master_offset, now));
+        let next = Goal { offset: master_offset, since: now };
+        let goal = *self.goal.get_or_insert(next);
+        let is_late = now >= goal.since + LAG_LIMIT;
+        if let Some(offset) = reached.filter(|offset| *offset >= goal.offset) {
+            self.goal = Some(next);
             self.is_lagging = Some(is_late && offset < master_offset);
         } else if is_late {
             self.is_lagging = Some(true);

@@ -285,8 +285,10 @@ pub(crate) enum Input {
     Closed(Address),
     /// The failure detector's verdict `Refused`, with its evidence. Other verdicts leave the decision to `down_after`.
     Dead(Address, String),
-    /// Exactly one for each [`Action::Prove`] and each [`Action::Commit`]: whether it succeeded.
-    Decided(bool),
+    /// Exactly one for each [`Action::Prove`] and each [`Action::Commit`].
+    Decided {
+        is_success: bool,
+    },
     /// Exactly one for each [`Action::Confirm`].
     Testimony {
         /// A majority of the members sees the same.

@@ -165,7 +165,7 @@ impl Observed {
     /// The times that a stall of the member moves.
     pub(super) fn timers(&mut self) -> impl Iterator<Item = &mut Duration> {
         let closed_at = if let LinkTest::Closed(time) = &mut self.link_test { Some(time) } else { None };
-        let goal_since = self.progress.goal.as_mut().map(|(_, since)| since);
+        let goal_since = self.progress.goal.as_mut().map(|goal| &mut goal.since);
         let optional = [
             self.unwritable_since.as_mut(),
             goal_since,

@@ -117,7 +117,7 @@ impl SetDriver {
     fn take(&mut self, mut input: Input) {
         match &mut input {
             // The controller must see all that its barrier or its commit has seen.
-            Input::Decided(_) => self.read_row(),
+            Input::Decided { .. } => self.read_row(),
             Input::Reply(address, reply) => {
                 if let Reply::Answered { info, is_foreign, .. } = reply {
                     *is_foreign = tables::is_foreign(&self.term.member.view(), &self.name, &info.run_id);
@@ -225,7 +225,7 @@ impl SetDriver {
         self.tasks.spawn(async move {
             let has_succeeded = decision.await;
             // It fails only if the set is gone.
-            let _ = inputs.send(Input::Decided(has_succeeded)).await;
+            let _ = inputs.send(Input::Decided { is_success: has_succeeded }).await;
         });
     }
 

@@ -108,9 +108,9 @@ async fn data(source: &Source, survey: &mut Survey) -> anyhow::Result<()> {
     let mut count = 0_u64;
     let mut largest = 0_u64;
     while let Some(from) = next {
-        let (keys, more) = timeout(TIMEOUT, source.page(&from, 0, page_keys)).await.context(STALLED)??;
+        let page = timeout(TIMEOUT, source.page(&from, 0, page_keys)).await.context(STALLED)??;
         let mut page_bytes = 0;
-        for key in &keys {
+        for key in &page.keys {
             let bytes = key.key.len() + key.value.len();
             page_bytes += bytes;
             count += 1;
@@ -119,7 +119,7 @@ async fn data(source: &Source, survey: &mut Survey) -> anyhow::Result<()> {
             survey.rows += 1 + u64::from(key.lease != 0);
         }
         page_keys = next_page_keys(page_keys, page_bytes);
-        next = keys.last().filter(|_| more).map(|last| [&last.key[..], &[0]].concat());
+        next = page.next;
     }
 
     survey.facts.push(format!("data: keys {count}, bytes {}", survey.data_bytes));

@@ -11,7 +11,7 @@ use prost::Message as _;
 use state::{LeaseId, RowNumbers};
 use tokio::task::{JoinSet, spawn_blocking};
 
-use super::source::Source;
+use super::source::{KeyPage, Source};
 use super::{Follower, accounts};
 use crate::tables::{AUTH, KEYS, PROTOCOL};
 use crate::wire::mvccpb::event::EventType;
@@ -66,9 +66,9 @@ impl Follower {
     /// Brings the page that begins at this key to the ensemble.
     pub(super) async fn page(&mut self, source: &Source, from: &[u8], step: Step) -> anyhow::Result<Page> {
         let revision = self.position.revision;
-        let (keys, more) = source.page(from, revision, self.page_keys).await?;
+        let KeyPage { keys, next } = source.page(from, revision, self.page_keys).await?;
         self.learn_leases(source, keys.iter()).await?;
-        let next = keys.last().filter(|_| more).map(|last| [&last.key[..], &[0]].concat());
+
         let mut placed = WriteOutcome::default();
         let mut bytes = 0;
         let mut begin = from.to_vec();

@@ -72,6 +72,13 @@ type Asked<T> = Result<T, SourceError>;
 #[derive(Clone)]
 pub(super) struct Source(Member);
 
+/// The keys that one request has read.
+pub(super) struct KeyPage {
+    pub(super) keys: Vec<KeyValue>,
+    /// The start of the next page, unless this is the last one.
+    pub(super) next: Option<Vec<u8>>,
+}
+
 /// Where etcd stands.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Head {
@@ -160,8 +167,8 @@ impl Source {
         Ok(list.into_inner().members.len())
     }
 
-    /// The keys from this one on as they were at a revision, at most so many; and whether there are more.
-    pub(super) async fn page(&self, from: &[u8], revision: u64, limit: i64) -> Asked<(Vec<KeyValue>, bool)> {
+    /// At most `limit` keys from this one on, as they were at a revision.
+    pub(super) async fn page(&self, from: &[u8], revision: u64, limit: i64) -> Asked<KeyPage> {
         let from = if from.is_empty() { UNBOUNDED } else { from };
         let page = RangeRequest {
             key: from.to_vec().into(),
@@ -170,7 +177,9 @@ impl Source {
             limit,
             ..RangeRequest::default()
         };
-        self.range(page).await.map(|answer| (answer.kvs, answer.more))
+        let answer = self.range(page).await?;
+        let next = if answer.more { answer.kvs.last().map(|last| [&last.key[..], &[0]].concat()) } else { None };
+        Ok(KeyPage { keys: answer.kvs, next })
     }
 
     async fn range(&self, request: RangeRequest) -> Asked<RangeResponse> {

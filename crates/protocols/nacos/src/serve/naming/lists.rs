@@ -32,8 +32,13 @@ const LARGE_PUBLICATIONS: usize = 1000;
 /// The memory of a cached list beside its JSON and its names.
 const ENTRY_BYTES: usize = 512;
 
-/// The service, the clusters, and whether only healthy instances are wanted.
-type Filter = (ServiceName, String, bool);
+/// The instances that a client asks for.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Filter {
+    service: ServiceName,
+    clusters: String,
+    healthy_only: bool,
+}
 
 #[derive(Clone)]
 struct Entry {
@@ -121,7 +126,8 @@ pub(crate) fn query(
 pub(super) fn first_list(shared: &Shared, service: &ServiceName, clusters: &str) -> ServiceInfo {
     let is_large = registry::publication_count(&shared.member.view(), service) >= LARGE_PUBLICATIONS;
     let age = if is_large { shared.settings.naming.push_delay } else { Duration::ZERO };
-    let cached = shared.naming.lists.get(&(service.clone(), clusters.to_owned(), false));
+    let filter = Filter { service: service.clone(), clusters: clusters.to_owned(), healthy_only: false };
+    let cached = shared.naming.lists.get(&filter);
     cached
         .filter(|entry| entry.encoded.elapsed() < age)
         .map_or_else(|| list(shared, service, clusters, false), |entry| entry.list)
@@ -151,7 +157,7 @@ fn cached(
     healthy_only: bool,
     last_ref_time: u64,
 ) -> ServiceInfo {
-    let filter = (service.clone(), clusters.to_owned(), healthy_only);
+    let filter = Filter { service: service.clone(), clusters: clusters.to_owned(), healthy_only };
     let version = registry::version(view, service);
     if let Some(entry) = shared.naming.lists.get(&filter).filter(|entry| entry.version == version) {
         return ServiceInfo { last_ref_time, ..entry.list };
@@ -214,7 +220,8 @@ mod tests {
         };
         let entry = Entry { version: Version::default(), encoded: Instant::now(), list };
         let counts = [("a", 2), ("a", 2), ("b", 2), ("c", 2), ("d", 0)].map(|(clusters, room)| {
-            cache.insert((service.clone(), clusters.to_owned(), false), entry.clone(), room * entry.bytes());
+            let filter = Filter { service: service.clone(), clusters: clusters.to_owned(), healthy_only: false };
+            cache.insert(filter, entry.clone(), room * entry.bytes());
             lock(&cache.0).0.len()
         });
         assert_eq!(counts, [1, 1, 2, 1, 1]);

@@ -32,8 +32,13 @@ const CLOCK_STEP: Duration = Duration::from_millis(2);
 const BYTES_PER_DELAY: usize = 8 << 10;
 const PAUSE_MAX: Duration = Duration::from_millis(500);
 
-/// The digest of a list's instances, and whether it has reached the protection threshold.
-type Content = (u64, bool);
+/// The parts of a list whose change needs a push.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Content {
+    /// The digest of the instances.
+    digest: u64,
+    reaches_protection_threshold: bool,
+}
 
 /// The list that a subscriber has or will get.
 #[derive(Default)]
@@ -88,7 +93,8 @@ impl Draft {
     fn new(mut service_info: ServiceInfo) -> Draft {
         let time = service_info.last_ref_time;
         let hosts = &mut service_info.hosts;
-        let content = (hosts.digest(), service_info.reach_protection_threshold);
+        let content =
+            Content { digest: hosts.digest(), reaches_protection_threshold: service_info.reach_protection_threshold };
         let bytes = hosts.bytes();
         let hosts = (bytes > lists::COPIED_BYTES).then(|| hosts.take().downgrade());
         let push = Push::new("NotifySubscriberRequest", "naming", &InstanceList { service_info, message: None });
@@ -99,7 +105,7 @@ impl Draft {
     fn push(&mut self, transit: &Transit, turn: Option<&Turn>, newest: impl FnOnce() -> ServiceInfo) -> Option<Push> {
         let Some(hosts) = &self.hosts else { return Some(self.push.clone()) };
         let lane = transit.lane(self.bytes);
-        let hosts = hosts.upgrade().or_else(|| lane.find(self.content.0)).or_else(|| {
+        let hosts = hosts.upgrade().or_else(|| lane.find(self.content.digest)).or_else(|| {
             let list = lane.admits(turn).then(newest)?;
             let hosts = list.hosts.clone();
             let new = Draft::new(list);
@@ -328,7 +334,7 @@ mod tests {
     #[test]
     fn an_unchanged_list_is_pushed_only_if_the_client_may_have_another() {
         let mut told = Told::default();
-        let content = (7, false);
+        let content = Content { digest: 7, reaches_protection_threshold: false };
         assert_eq!([10, 20].map(|time| told.offer(time, content)), [true, false]);
         assert!(!told.note_answer(35));
         assert_eq!([30, 40, 50].map(|time| told.offer(time, content)), [true, true, false], "the client drops 30");

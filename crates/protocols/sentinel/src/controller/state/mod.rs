@@ -144,7 +144,7 @@ impl Controller {
                     observed.take_verdict(evidence, now);
                 }
             }
-            Input::Decided(is_success) => {
+            Input::Decided { is_success } => {
                 if let Some(topology) = self.leadership.finish(is_success, now) {
                     self.adopt(topology);
                 }

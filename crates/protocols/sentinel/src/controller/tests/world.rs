@@ -242,7 +242,7 @@ impl World {
                 return true;
             }
             Action::Prove => {
-                self.step(leader, Input::Decided(leads));
+                self.step(leader, Input::Decided { is_success: leads });
                 return true;
             }
             Action::Commit(change) => {
@@ -252,7 +252,7 @@ impl World {
                     self.row = change.topology.clone();
                     self.records.extend(change.records.iter().cloned());
                 }
-                self.step(leader, Input::Decided(applies && !self.loses_results));
+                self.step(leader, Input::Decided { is_success: applies && !self.loses_results });
                 return true;
             }
         };

@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 
 use node::{Delivery, Loss, Notice, View};
 
-use super::{Client, SESSION_TOKEN};
+use super::{Client, SESSION_TOKEN, WatchCount};
 use crate::watch::{self, SubscriptionChange, is_readable};
 use crate::wire::{Event, write_event};
 
@@ -95,16 +95,16 @@ impl Client {
         }
         let present = {
             let watches = self.watches();
-            (watches.len(), watches.bytes())
+            WatchCount { paths: watches.len(), bytes: watches.bytes() }
         };
         self.count_watches(present);
     }
 
-    pub(super) fn count_watches(&mut self, (paths, bytes): (usize, usize)) {
-        let (paths_before, bytes_before) = std::mem::replace(&mut self.counted_watches, (paths, bytes));
-        self.shared.counters.watches.fetch_add(paths as i64 - paths_before as i64, Ordering::Relaxed);
-        self.client_info().meter.change_watches(paths_before, paths);
-        self.watch_account.change(bytes_before, bytes);
+    pub(super) fn count_watches(&mut self, present: WatchCount) {
+        let before = std::mem::replace(&mut self.counted_watches, present);
+        self.shared.counters.watches.fetch_add(present.paths as i64 - before.paths as i64, Ordering::Relaxed);
+        self.client_info().meter.change_watches(before.paths, present.paths);
+        self.watch_account.change(before.bytes, present.bytes);
     }
 
     /// Ends the connection of a client whose unread events have reached the limit with this key.

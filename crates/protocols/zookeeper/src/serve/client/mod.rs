@@ -59,6 +59,13 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Unsent bytes of answers to reads at which the next read waits. The socket has a buffer too, and a read can be done at any time.
 pub(super) const READ_OUTPUT_BYTES: usize = 64 * 1024;
 
+/// The watched paths of a client.
+#[derive(Clone, Copy, Default)]
+struct WatchCount {
+    paths: usize,
+    bytes: usize,
+}
+
 /// See the module.
 pub(super) struct Client {
     shared: Arc<Shared>,
@@ -69,8 +76,8 @@ pub(super) struct Client {
     /// nothing is heard of the client until then.
     silent_until: Option<Instant>,
     mailbox: Mailbox,
-    /// Watched paths and their bytes, as the counters of the front end have them.
-    counted_watches: (usize, usize),
+    /// The watches as the counters of the front end have them.
+    counted_watches: WatchCount,
     watch_account: WatchAccount,
     was_refused_watch: bool,
     /// A delivery that is newer than the answers that left so far allow.
@@ -144,7 +151,7 @@ impl Client {
             stream,
             silent_until: is_read_only.then(|| Instant::now() + timeout),
             mailbox,
-            counted_watches: (0, 0),
+            counted_watches: WatchCount::default(),
             was_refused_watch: false,
             held: None,
             dialect: Dialect::default(),
@@ -467,8 +474,8 @@ impl Client {
 
     /// Whether it watches a path. This takes no lock: [`Client::update_subscriptions`] follows each change of the paths.
     pub(super) fn has_watches(&self) -> bool {
-        debug_assert_eq!(self.counted_watches.0 == 0, self.watches().is_empty());
-        self.counted_watches.0 > 0
+        debug_assert_eq!(self.counted_watches.paths == 0, self.watches().is_empty());
+        self.counted_watches.paths > 0
     }
 
     /// Its watches. Never held while anything is waited for.
@@ -484,7 +491,7 @@ impl Client {
 impl Drop for Client {
     fn drop(&mut self) {
         self.counts.publish(&self.shared, &self.registration.client_info, 0);
-        self.count_watches((0, 0));
+        self.count_watches(WatchCount::default());
         self.finish_leaving();
     }
 }

@@ -121,7 +121,7 @@ impl Run {
         let Some(driver) = self.drivers.get(&leader) else { return };
         if driver.controller.is_some() {
             self.read_row(leader);
-            self.step(leader, Input::Decided(is_success));
+            self.step(leader, Input::Decided { is_success });
         } else if let Some(row) = self.row_at(leader.0).filter(|_| is_success) {
             let options = self.settings.controller_options(&row.options);
             let controller = Controller::new(leader.1, row.topology.clone(), options, self.now);
