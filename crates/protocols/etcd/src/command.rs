@@ -1,5 +1,4 @@
-//! Commands that a member forwards to the leader, and their replies: one byte and a protobuf message. Knows nothing of what the messages
-//! mean.
+//! Commands that a member forwards to the leader, and their replies: one byte and a protobuf message.
 //!
 //! The byte of a request names its kind, and its upper bit that the caller stands before the request, with his length;
 //! the byte of a reply is 0 for a decision and otherwise the number of a refusal.

@@ -1,5 +1,4 @@
 //! The error contract: which refusals there are, their gRPC codes and their exact texts. Clients compare the texts.
-//! Knows nothing of how a refusal comes about.
 
 use node::{Failure, Reason};
 use tonic::{Code, Status};

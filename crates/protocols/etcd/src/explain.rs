@@ -1,4 +1,4 @@
-//! Answers of `conclave why etcd/SUBJECT`, and the spelling of subjects. Reads one state, and knows no connection.
+//! Answers of `conclave why etcd/SUBJECT`, and the spelling of subjects. Reads one state.
 
 use frontend::{Explanation, SubjectForm, UnknownSubject};
 use state::{LeaseId, State};

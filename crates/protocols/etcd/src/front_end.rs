@@ -1,4 +1,4 @@
-//! The front end of etcd: its names, ports, settings and commands. Knows no request.
+//! The front end of etcd: its names, ports, settings and commands.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Sample requests, for the tests that every protocol gets: puts and ranges by gRPC. Knows no socket.
+//! Sample requests, for the tests that every protocol gets: puts and ranges by gRPC.
 
 use frontend::definition::sample::{Sample, SampleAnswer, SampleClient, SampleLogin, http_post, sample_value};
 use grpc::sample::{Calls, Received};

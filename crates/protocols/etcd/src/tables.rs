@@ -1,4 +1,4 @@
-//! The tables of etcd, and the conversion of a row to a `KeyValue`. Knows nothing of requests.
+//! The tables of etcd, and the conversion of a row to a `KeyValue`.
 
 use bytes::Bytes;
 use frontend::DecisionLog;

@@ -1,4 +1,4 @@
-//! Basic authentication of HTTP, with one user and the password from a file. Knows no path.
+//! Basic authentication of HTTP, with one user and the password from a file.
 
 use std::path::Path;
 

@@ -1,4 +1,4 @@
-//! Errors of all requests, with their status in HTTP. Knows no request.
+//! Errors of all requests, with their status in HTTP.
 
 use axum::body::Body;
 use axum::http::header::{CONTENT_TYPE, WWW_AUTHENTICATE, X_CONTENT_TYPE_OPTIONS};

@@ -1,4 +1,4 @@
-//! The description of Eureka for the program: its names, port and settings, and its start. Knows no request.
+//! The description of Eureka for the program: its names, port and settings, and its start.
 
 use std::path::Path;
 use std::sync::Arc;

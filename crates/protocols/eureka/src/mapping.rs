@@ -1,4 +1,4 @@
-//! Conversion between the instances of requests and answers, and the values of the registry. Knows no format.
+//! Conversion between the instances of requests and answers, and the values of the registry.
 //!
 //! The registry decides how the instances of one protocol look in another one, because its leader needs that for IDs and overrides.
 

@@ -1,4 +1,4 @@
-//! Sample requests, for the tests that every protocol gets: registrations and queries by HTTP/1.1. Knows no socket.
+//! Sample requests, for the tests that every protocol gets: registrations and queries by HTTP/1.1.
 //!
 //! A key is an application with one instance, and its value the metadata of that instance.
 

@@ -1,4 +1,4 @@
-//! Data for the console and `/view`: the list of counters, one counter, and an action on it. Knows no page.
+//! Data for the console and `/view`: the list of counters, one counter, and an action on it.
 
 use std::sync::Arc;
 

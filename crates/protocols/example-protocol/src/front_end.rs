@@ -1,4 +1,4 @@
-//! The description of this protocol for the program: its names, ports and settings, and its start. Knows no line that clients send.
+//! The description of this protocol for the program: its names, ports and settings, and its start.
 
 use std::sync::Arc;
 

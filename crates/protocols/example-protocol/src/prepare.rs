@@ -1,4 +1,4 @@
-//! Decisions of the leader. Knows no connection, clock or file.
+//! Decisions of the leader. Uses no connection, clock or file.
 
 use std::ops::RangeInclusive;
 

@@ -1,4 +1,4 @@
-//! The lines of Nacos in the audit log: the names of commands and their subjects. Knows no transport.
+//! The lines of Nacos in the audit log: the names of commands and their subjects.
 
 use frontend::security::audit::{self, Audit};
 use node::Reply;

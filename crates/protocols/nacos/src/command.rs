@@ -1,6 +1,6 @@
 //! Requests to the leader, and its replies. Members of different versions exchange them, so a tag is never used twice.
 //!
-//! A request carries the limits of the member that asks, so that every leader decides it the same way. Knows nothing of the effects.
+//! A request carries the limits of the member that asks, so that every leader decides it the same way.
 
 use bytes::Bytes;
 use node::Operation;

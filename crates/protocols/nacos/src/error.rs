@@ -1,4 +1,4 @@
-//! Errors of all operations, with their codes in gRPC and HTTP. Knows no operation.
+//! Errors of all operations, with their codes in gRPC and HTTP.
 
 use axum::http::StatusCode;
 use node::{Failure, Reason};

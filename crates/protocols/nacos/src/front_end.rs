@@ -1,4 +1,4 @@
-//! The description of Nacos for the program: its names, ports and settings, and its start. Knows no request.
+//! The description of Nacos for the program: its names, ports and settings, and its start.
 
 use std::sync::Arc;
 

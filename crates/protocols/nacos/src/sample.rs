@@ -1,4 +1,4 @@
-//! Sample requests, for the tests that every protocol gets: a set-up, publications and queries by gRPC. Knows no socket.
+//! Sample requests, for the tests that every protocol gets: a set-up, publications and queries by gRPC.
 //!
 //! A key with the registry's name as its prefix is a service, and its value the metadata of an ephemeral instance.
 

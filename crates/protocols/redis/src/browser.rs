@@ -1,4 +1,4 @@
-//! Keys and scripts in the console, with their labels. Knows no page, and decides nothing: a change is a transaction of the port.
+//! Keys and scripts in the console, with their labels. Decides nothing: a change is a transaction of the port.
 
 use std::future::ready;
 use std::ops::Bound;

@@ -1,4 +1,4 @@
-//! The description of the lock port for the program: its names, port and settings, and its start. Knows no command.
+//! The description of the lock port for the program: its names, port and settings, and its start.
 
 use std::path::Path;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Sample commands, for the tests that every protocol gets. Knows no socket.
+//! Sample commands, for the tests that every protocol gets.
 
 use frontend::definition::sample::{Sample, SampleAnswer, SampleClient, SampleLogin, sample_value};
 use resp::{Value, write_command};

@@ -1,4 +1,4 @@
-//! Commands of Redis that the port lacks, and the clients that have sent them. Knows no connection.
+//! Commands of Redis that the port lacks, and the clients that have sent them.
 
 use std::net::IpAddr;
 use std::time::Instant;

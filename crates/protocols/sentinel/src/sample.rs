@@ -1,4 +1,4 @@
-//! Sample requests, for the tests that every protocol gets. Knows no socket.
+//! Sample requests, for the tests that every protocol gets.
 
 use frontend::definition::sample::{Sample, SampleAnswer, SampleClient, SampleLogin};
 use resp::{Value, write_command};

@@ -1,4 +1,4 @@
-//! Answers `conclave why zookeeper/session/ID` from a state and the record of decisions. Knows no connection.
+//! Answers `conclave why zookeeper/session/ID` from a state and the record of decisions.
 
 use frontend::{Explanation, SubjectForm, UnknownSubject};
 use state::{LeaseId, State};

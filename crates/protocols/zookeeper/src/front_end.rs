@@ -1,4 +1,4 @@
-//! ZooKeeper as the program sees it: its names, settings, ports and pages. Reads the files that the settings name; knows no request.
+//! ZooKeeper as the program sees it: its names, settings, ports and pages. Reads the files that the settings name.
 
 use std::path::Path;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! The commands of ZooKeeper's AdminServer on the admin address, each with the role that it needs. Knows no answer.
+//! The commands of ZooKeeper's AdminServer on the admin address, each with the role that it needs.
 
 use axum::Router;
 use axum::extract::{Path, State};

@@ -1,4 +1,4 @@
-//! Sample requests, for the tests that every protocol gets: a value is the data of a node. Knows no socket.
+//! Sample requests, for the tests that every protocol gets: a value is the data of a node.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! Users, roles and the settings of authentication as rows. Knows how they lie in the table, not who may change them.
+//! Users, roles and the settings of authentication as rows.
 //!
 //! ```text
 //! key            value

@@ -1,4 +1,4 @@
-//! The permissions that each kind of request needs, in the order in which etcd checks them. Knows no token and no row.
+//! The permissions that each kind of request needs, in the order in which etcd checks them.
 
 use state::State;
 

@@ -1,5 +1,5 @@
 //! Signed tokens (RFC 7519) as etcd makes and reads them: the claims `username`, `revision` and `exp`, under one method
-//! and one key for the whole ensemble. Knows no user and no request.
+//! and one key for the whole ensemble.
 //!
 //! The crate `jsonwebtoken` is no substitute: it signs by AWS-LC or by the `rsa` crate, whose timing tells the private key
 //! (RUSTSEC-2023-0071), and it knows neither ES512 nor `EC PRIVATE KEY` files. ring signs here, and crates read the keys.

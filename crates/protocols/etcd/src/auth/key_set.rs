@@ -1,4 +1,4 @@
-//! A set of keys, as the sorted bounds of its intervals. Knows no user and no row.
+//! A set of keys, as the sorted bounds of its intervals.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! The last use of each simple token in the cluster, and the pages in which members exchange them. Knows no token's text, and no clock.
+//! The last use of each simple token in the cluster, and the pages in which members exchange them. Holds no token's text, and reads no clock.
 //!
 //! Times are seconds since 1970, and pass between members unchanged. So no exchange extends an idle token.
 

@@ -9,8 +9,6 @@
 //!
 //! Tokens say who asks; what he may do is looked up in the very state that answers him (the leader's working state
 //! for writes, the view behind the barrier for reads), so a change of a role holds from the next request on.
-//!
-//! It knows no request and no connection.
 
 pub(crate) mod accounts;
 pub(crate) mod authorize;

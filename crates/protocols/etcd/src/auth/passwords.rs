@@ -1,4 +1,4 @@
-//! The frame's hashes and secrets, with etcd's errors. Knows no user and no state.
+//! The frame's hashes and secrets, with etcd's errors.
 
 use frontend::security::credentials::{self, HashError};
 use tonic::Status;

@@ -1,4 +1,4 @@
-//! Permission checks of a caller against one state. Knows rows and ranges, no request and no token.
+//! Permission checks of a caller against one state.
 
 use std::sync::Arc;
 

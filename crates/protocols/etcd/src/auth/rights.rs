@@ -1,4 +1,4 @@
-//! The rights of each user, prepared once for each change of the accounts. Knows no caller and no request.
+//! The rights of each user, prepared once for each change of the accounts.
 
 use std::sync::Arc;
 

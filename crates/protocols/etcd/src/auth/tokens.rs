@@ -6,7 +6,7 @@
 //!
 //! A *signed* token (`jwt`) is valid until its own expiry and says at which authentication revision it was made.
 //!
-//! Knows no connection. Time is handed in.
+//! Time is handed in.
 
 use std::collections::BTreeMap;
 use std::path::Path;

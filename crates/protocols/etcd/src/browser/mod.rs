@@ -1,4 +1,4 @@
-//! The browser of etcd for the console: its collections, the login, and the checks before each read. Knows no page.
+//! The browser of etcd for the console: its collections, the login, and the checks before each read.
 //!
 //! A login is etcd's own token, so it has the user's rights, and ends as a client's does.
 

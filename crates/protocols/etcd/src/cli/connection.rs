@@ -1,4 +1,4 @@
-//! The connection of `conclave etcd` to a member, with etcdctl's flags for endpoints, TLS and users. Knows nothing of locks.
+//! The connection of `conclave etcd` to a member, with etcdctl's flags for endpoints, TLS and users.
 
 use std::time::Duration;
 

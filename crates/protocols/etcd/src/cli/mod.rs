@@ -1,7 +1,6 @@
 //! `conclave etcd put|delete`: writes that happen only while a lock is held, however late they arrive. Asks a member as any
-//! client of etcd does; the leader compares and writes in one transaction. It knows nothing of how locks are kept, only that
-//! the key of a lock exists as long as it is held, and that who takes it next creates another, later; nor how a member is
-//! reached: [`connection`] does.
+//! client of etcd does; the leader compares and writes in one transaction. It assumes only that a lock's key exists while the lock is
+//! held, and that the next holder creates a later one. [`connection`] reaches a member.
 
 pub(crate) mod connection;
 

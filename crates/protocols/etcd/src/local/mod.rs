@@ -1,4 +1,4 @@
-//! A client of etcd inside the process, for services: reads of a state, watches and transactions. Knows no service and no socket.
+//! A client of etcd inside the process, for services: reads of a state, watches and transactions.
 //!
 //! It acts as the user `root`, which exists whenever authentication is on. Alarms, the quota and the limits of a transaction apply
 //! as for any client. The plain functions need no running member, so a simulation can call them.

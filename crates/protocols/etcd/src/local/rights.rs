@@ -1,4 +1,4 @@
-//! Rights of the console's users on the keys that a service shows. Knows no page and no service.
+//! Rights of the console's users on the keys that a service shows.
 
 use std::sync::Arc;
 

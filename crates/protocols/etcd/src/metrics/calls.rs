@@ -1,6 +1,5 @@
 //! Counts calls as go-grpc-prometheus does: begun when they arrive, answered when the last of the answer has left, with
-//! the code that stands there. Only the methods of the API are counted, so what is remembered is bounded. Knows no call's
-//! contents.
+//! the code that stands there. Only the methods of the API are counted, so what is remembered is bounded.
 
 use std::collections::BTreeMap;
 use std::pin::Pin;

@@ -1,5 +1,5 @@
 //! `/metrics`: this member under the names that dashboards for etcd ask for. Counts what passes through the services
-//! here; all else is read from the member at the moment of the question. Knows no request's contents.
+//! here; all else is read from the member at the moment of the question.
 
 pub(crate) mod calls;
 mod checks;

@@ -1,4 +1,4 @@
-//! Metrics of the process, from `/proc`. Knows nothing of the member.
+//! Metrics of the process, from `/proc`.
 
 use frontend::MetricsPage;
 

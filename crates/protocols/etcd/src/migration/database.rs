@@ -1,5 +1,5 @@
 //! Writes a state as a snapshot that etcd's tools restore: every key, lease, user and role with the numbers that it has. Older
-//! revisions count as compacted. Knows nothing of the file's pages, and not where it goes.
+//! revisions count as compacted.
 
 use std::collections::BTreeMap;
 use std::io::{self, Write};

@@ -1,4 +1,4 @@
-//! `conclave export etcd`: a backup as a snapshot for etcd's tools. Knows no record.
+//! `conclave export etcd`: a backup as a snapshot for etcd's tools.
 
 use std::fs::File;
 use std::io::BufWriter;

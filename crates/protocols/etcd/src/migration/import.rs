@@ -1,4 +1,4 @@
-//! Reads etcd's records as rows: every key, lease, user and role with the numbers that it has. Knows no file but by its records.
+//! Reads etcd's records as rows: every key, lease, user and role with the numbers that it has.
 
 use std::fmt::Write as _;
 use std::path::PathBuf;

@@ -1,4 +1,4 @@
-//! Rules of `conclave snapshot load` for etcd's rows. Knows no step of a load.
+//! Rules of `conclave snapshot load` for etcd's rows.
 
 use std::ops::Bound;
 

@@ -1,5 +1,5 @@
-//! `conclave import etcd` and `conclave export etcd`: etcd's data as a state, and a state as a snapshot for etcd's tools. Knows no
-//! backup: the program reads and writes those.
+//! `conclave import etcd` and `conclave export etcd`: etcd's data as a state, and a state as a snapshot for etcd's tools. The program
+//! reads and writes the backups.
 //!
 //! | module | what it knows |
 //! |---|---|

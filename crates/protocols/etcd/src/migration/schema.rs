@@ -1,4 +1,4 @@
-//! The buckets of etcd's database and their records. Knows no file.
+//! The buckets of etcd's database and their records.
 //!
 //! ```text
 //! key                      revision → mvccpb.KeyValue; of a deleted key only the key; of a skipped revision nothing

@@ -1,4 +1,4 @@
-//! Finds the file that has etcd's data, and refuses one that is incomplete. Knows no record of a key.
+//! Finds the file that has etcd's data, and refuses one that is incomplete.
 
 use std::ffi::OsStr;
 use std::fs::File;

@@ -1,5 +1,4 @@
-//! Decides on users, roles and whether requests are checked. Knows no password, only hashes, and not who asks: that was
-//! allowed before.
+//! Decides on users, roles and whether requests are checked. Sees only the hashes of passwords. The caller's rights were checked before.
 //!
 //! Every change moves the authentication revision on by one, in the same delta.
 

@@ -1,4 +1,4 @@
-//! Decides on keys: put, delete, compact. Knows nothing of transactions, which use the same steps in their own order.
+//! Decides on keys: put, delete, compact. Transactions use the same steps in their own order.
 
 use state::{HistoryError, LeaseId, State, Transaction};
 

@@ -1,4 +1,4 @@
-//! Decides on leases: grant, revoke, expire. Knows no time: what is left of a lease is the member's business.
+//! Decides on leases: grant, revoke, expire. The member keeps the remaining time of a lease.
 
 use node::Context;
 use state::{LeaseId, Transaction};

@@ -1,5 +1,5 @@
-//! The leader's half: decides a request against the working state and writes what it decided. Knows no clock, no
-//! randomness of its own, no sockets, and nothing of whether its writes will be committed.
+//! The leader's half: decides a request against the working state and writes what it decided. Uses no clock, socket or randomness of
+//! its own, and cannot tell whether its writes will be committed.
 //!
 //! Every decision is made before the first write, so a refusal writes nothing.
 

@@ -1,5 +1,5 @@
 //! The size of the reply to a write, known before anything is written. The asking member estimates it from its own state, at the
-//! cost of one key for each range. Knows no limit.
+//! cost of one key for each range.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,5 @@
 //! Decides a transaction: compares first, then picks the branches, then checks every operation on them, then carries
-//! them out. Knows nothing of malformed requests; those are refused before.
+//! them out. Malformed requests are refused before.
 //!
 //! All comparisons and checks, those of nested transactions included, see the state before the transaction; its reads
 //! see its own writes. Everything happens at one revision.

@@ -1,4 +1,4 @@
-//! Validation of requests, without a state. Knows nothing of rows, leases or revisions.
+//! Validation of requests, without a state.
 //!
 //! The front end asks first, so that a malformed request costs the log nothing; the leader asks again, because it
 //! answers for what enters the log.

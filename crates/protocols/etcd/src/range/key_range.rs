@@ -1,4 +1,4 @@
-//! Key ranges of requests: one key, a half-open interval, or everything from a key on. Knows nothing of rows, revisions or requests.
+//! Key ranges of requests: one key, a half-open interval, or everything from a key on.
 
 use std::ops::Bound;
 

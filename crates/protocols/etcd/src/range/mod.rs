@@ -1,5 +1,5 @@
 //! Answers a range: the one place where rows are looked up, filtered, sorted and counted, for reads of a committed
-//! view and for reads inside a transaction alike. Knows nothing of who asks, nor how fresh the state is.
+//! view and for reads inside a transaction alike.
 
 pub(crate) mod key_range;
 

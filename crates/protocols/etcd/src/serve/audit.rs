@@ -1,4 +1,4 @@
-//! The lines of etcd in the audit log: the names of requests, their subjects and their outcomes. Knows no permission.
+//! The lines of etcd in the audit log: the names of requests, their subjects and their outcomes.
 
 use std::any::type_name;
 

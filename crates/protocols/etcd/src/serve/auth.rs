@@ -1,5 +1,5 @@
 //! The Auth service: passwords are hashed and checked here, on their own threads; everything else is decided by the
-//! leader. Knows no rows and no permissions.
+//! leader.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;

@@ -1,5 +1,4 @@
-//! Background threads of low priority for long work, so that a small request never waits for it. The caller limits their number. Knows no
-//! request.
+//! Background threads of low priority for long work, so that a small request never waits for it. The caller limits their number.
 
 use tokio::sync::oneshot;
 

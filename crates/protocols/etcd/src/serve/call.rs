@@ -1,4 +1,4 @@
-//! The connection and the memory of the call that is being polled. Knows no method of the API.
+//! The connection and the memory of the call that is being polled.
 //!
 //! The services are shared by all connections, and their decoders get no request. So the handler runs each call within [`scope`],
 //! and the functions here find it. Outside a scope they charge nothing.

@@ -1,5 +1,5 @@
 //! Chunks of a large response, between the thread that encodes them and a slow client. A client that does not read loses the thread once
-//! another request needs it, or memory is short. Knows nothing of their content.
+//! another request needs it, or memory is short.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,5 +1,4 @@
-//! The Cluster service: who belongs to the ensemble, and changes of that. Knows how a change and its refusals read in
-//! this API, not how a change is carried through.
+//! The Cluster service: who belongs to the ensemble, and changes of that.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,4 @@
-//! The Election service: the oldest key of a queue leads, and its value is what the leader proclaims. Knows nothing
-//! of how the queue is kept.
+//! The Election service: the oldest key of a queue leads, and its value is what the leader proclaims.
 //!
 //! `rev` in a leader's key is the fencing token: it grows from leader to leader, and the service itself refuses
 //! proclamations under an older one.

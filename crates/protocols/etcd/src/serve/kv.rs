@@ -1,4 +1,4 @@
-//! The KV service. Knows nothing of how ranges are evaluated or writes decided.
+//! The KV service.
 
 use std::sync::Arc;
 use std::time::Instant;

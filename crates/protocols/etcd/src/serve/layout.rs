@@ -1,5 +1,4 @@
 //! Layout of a large response to a read: the encoded text around its ranges, and its length. Keys are encoded only when they are sent.
-//! Knows no thread and no connection.
 
 use std::fmt::{self, Write};
 use std::ops::ControlFlow;

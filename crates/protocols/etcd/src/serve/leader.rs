@@ -1,4 +1,4 @@
-//! Calls and a member without a leader: how long new ones wait for one, and when open streams end. Knows no call's contents.
+//! Calls and a member without a leader: how long new ones wait for one, and when open streams end.
 
 use std::sync::Arc;
 use std::time::Duration;

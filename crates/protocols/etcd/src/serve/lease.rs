@@ -1,4 +1,4 @@
-//! The Lease service. Knows nothing of deadlines: the leader keeps those.
+//! The Lease service. The leader keeps the deadlines.
 
 use grpc::budget::Resident;
 use node::{Failure, Pending, Renewed, View};

@@ -1,4 +1,4 @@
-//! The Lock service: a lock is held by the oldest key of its queue. Knows nothing of how the queue is kept.
+//! The Lock service: a lock is held by the oldest key of its queue.
 //!
 //! The creation revision of the key in the reply is the fencing token, and stands beside it: show it to whatever the lock
 //! protects, or compare it in the transaction that writes.

@@ -1,4 +1,4 @@
-//! The Maintenance service: how this member is doing. Knows nothing of other members' health.
+//! The Maintenance service: how this member is doing.
 
 use frontend::security::audit::Outcome;
 use node::{MemberRole, View};

@@ -1,5 +1,5 @@
 //! Charges the bodies of calls to their connections: a request before it is read, and an answer until it is sent. A request that
-//! has begun must end within `etcd.receive_timeout`. Knows no message.
+//! has begun must end within `etcd.receive_timeout`.
 
 use std::pin::Pin;
 use std::sync::Arc;

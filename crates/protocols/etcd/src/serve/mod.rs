@@ -1,5 +1,5 @@
 //! The services: they take requests off the wire, bring them to where they are decided, and complete the answers.
-//! Async and thin. Knows nothing of how requests are decided.
+//! Async and thin.
 
 mod audit;
 mod auth;

@@ -1,4 +1,4 @@
-//! A registry of open connections or streams, for the view. Knows nothing of its entries.
+//! A registry of open connections or streams, for the view.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -1,4 +1,4 @@
-//! State that all services share: the handle of the member, the settings and the IDs. Knows no single service.
+//! State that all services share: the handle of the member, the settings and the IDs.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Exchange of the last uses of simple tokens, so that a token in use stays valid on every member. Knows no user and no request.
+//! Exchange of the last uses of simple tokens, so that a token in use stays valid on every member.
 //!
 //! Each member asks the others, and passes on their uses too. So a member that restarts gets its own ones back.
 

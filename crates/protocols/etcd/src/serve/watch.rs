@@ -1,4 +1,4 @@
-//! The Watch service: opens a stream and leaves it to its task. Knows nothing of what a stream sends.
+//! The Watch service: opens a stream and leaves it to its task.
 
 use std::sync::Arc;
 

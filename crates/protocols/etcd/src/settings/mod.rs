@@ -1,4 +1,4 @@
-//! The section `[etcd]` of the configuration: the list of its keys, and what is wrong with them together. Knows no file.
+//! The section `[etcd]` of the configuration: the list of its keys, and what is wrong with them together.
 
 mod options;
 

@@ -1,5 +1,4 @@
-//! A command line as Go's flag package reads it: one dash or two, the value behind `=` or in the next word. Knows which flags are
-//! switches, and no value.
+//! A command line as Go's flag package reads it: one dash or two, the value behind `=` or in the next word.
 
 use settings::text::plain_characters;
 use settings::translation::{SourceSetting, yes_or_no};

@@ -1,4 +1,4 @@
-//! etcd's flags, each with what it is here, or why it is nothing. Knows no value.
+//! etcd's flags, each with what it is here, or why it is nothing.
 
 /// How a flag of theirs is translated.
 pub(super) enum Translation {

@@ -1,4 +1,4 @@
-//! Sources of an etcd member's settings, and their precedence: the configuration file alone, or flags before variables. Knows no value.
+//! Sources of an etcd member's settings, and their precedence: the configuration file alone, or flags before variables.
 
 use std::path::Path;
 

@@ -1,5 +1,4 @@
-//! Files of variables: what systemd reads as `EnvironmentFile`, docker as `env_file`, and a shell as `export` lines. Knows no
-//! flag.
+//! Files of variables: what systemd reads as `EnvironmentFile`, docker as `env_file`, and a shell as `export` lines.
 
 use std::collections::BTreeMap;
 

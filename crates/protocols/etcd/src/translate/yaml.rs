@@ -1,4 +1,4 @@
-//! The file that etcd reads by `--config-file`: YAML whose keys are flags, some of them in sections. Knows no value.
+//! The file that etcd reads by `--config-file`: YAML whose keys are flags, some of them in sections.
 
 use saphyr_parser::{Event, Parser, ScalarStyle};
 use settings::text::plain_characters;

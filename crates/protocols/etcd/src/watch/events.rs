@@ -1,5 +1,4 @@
-//! Turns changes of rows into events of the API, and cuts responses that are too large for one message. Knows no
-//! watch and no stream.
+//! Turns changes of rows into events of the API, and cuts responses that are too large for one message.
 
 use bytes::Bytes;
 use node::Notice;

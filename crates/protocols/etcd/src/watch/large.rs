@@ -1,4 +1,4 @@
-//! Responses that are too large to lie in memory: measured first, then encoded and sent piece by piece. Knows no watch.
+//! Responses that are too large to lie in memory: measured first, then encoded and sent piece by piece.
 
 use bytes::{BufMut as _, BytesMut};
 use prost::Message as _;

@@ -1,4 +1,4 @@
-//! Pending events of one watch, before they are encoded. They refer to the stored rows, so waiting costs little memory. Knows no stream.
+//! Pending events of one watch, before they are encoded. They refer to the stored rows, so waiting costs little memory.
 
 use std::ops::Range;
 use std::sync::Arc;

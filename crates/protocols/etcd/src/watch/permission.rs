@@ -1,4 +1,4 @@
-//! Permissions of a stream's watches: the user of each, and whether that user may still read its range. Knows no mailbox and no response.
+//! Permissions of a stream's watches: the user of each, and whether that user may still read its range.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! One scan of the history for all watch streams of a member. Knows no watch and no stream.
+//! One scan of the history for all watch streams of a member.
 //!
 //! # Problem
 //!

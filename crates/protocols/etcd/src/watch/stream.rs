@@ -1,5 +1,5 @@
 //! The state of one watch stream: the revision of each watch, and the next response. A plain value: requests, changes and time go in,
-//! responses come out. Knows no mailbox, socket, task or clock.
+//! responses come out. Uses no mailbox, socket, task or clock.
 //!
 //! Invariants of each watch:
 //! - `next` is the first revision it has not been shown. It only grows, and whatever lies below it was sent, or

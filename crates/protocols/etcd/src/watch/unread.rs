@@ -1,4 +1,4 @@
-//! Ends the connection of a watch stream whose unread events keep old rows alive while memory is short. Knows no watch.
+//! Ends the connection of a watch stream whose unread events keep old rows alive while memory is short.
 //!
 //! The client connects again, and reads on from the history. A stream that waits for its client is not polled, so a task watches it.
 

@@ -1,5 +1,5 @@
 //! Unsynced watches: those of a stream that catch up from history. One scan of the history serves them all, and
-//! [`next_change`] spares them the parts that do not concern them. Knows no response and no ID.
+//! [`next_change`] spares them the parts that do not concern them.
 //!
 //! Invariant: a watch stands here by the first revision that it has not been shown, from when it falls behind until it
 //! has caught up or is gone; that revision changes in [`super::stream`] only after it was taken out.

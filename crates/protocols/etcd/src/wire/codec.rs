@@ -1,5 +1,5 @@
 //! The codec of all gRPC messages. It counts the elements of a request before it decodes them, because two bytes on the wire can
-//! become two hundred in memory. Knows no service.
+//! become two hundred in memory.
 
 use std::any::TypeId;
 use std::marker::PhantomData;

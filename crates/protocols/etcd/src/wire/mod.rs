@@ -1,4 +1,4 @@
-//! The messages and services of etcd's public API, generated from `proto/`. Knows nothing of what they mean.
+//! The messages and services of etcd's public API, generated from `proto/`.
 //!
 //! Names and numbers follow the public API, hence the lints switched off for what is generated.
 //! After a change of `proto/`, run `CONCLAVE_WRITE_CODE=1 cargo test -p conclave-protobuf`.

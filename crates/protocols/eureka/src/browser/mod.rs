@@ -1,4 +1,4 @@
-//! Browser of Eureka for the console: its collection, the login, and the kinds of errors. Knows no page.
+//! Browser of Eureka for the console: its collection, the login, and the kinds of errors.
 //!
 //! An application is an item, and the folder of its instances: `APP/ID`. Metadata may hold secrets, so they are the value of
 //! an instance, as JSON.

@@ -1,4 +1,4 @@
-//! Barriers that reads share, and the commit wait of writes that allows it. Knows no list.
+//! Barriers that reads share, and the commit wait of writes that allows it.
 //!
 //! A barrier is a round of messages between all members, and costs ten times as much as a cached list. So a read may use a round that
 //! began up to [`COMMIT_WAIT`] before it arrived, and a write is acknowledged that long after its commit.

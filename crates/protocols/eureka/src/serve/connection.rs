@@ -1,4 +1,4 @@
-//! The handler of one connection: it authenticates each request, and hands it to its call. Knows no format.
+//! The handler of one connection: it authenticates each request, and hands it to its call.
 
 use std::convert::Infallible;
 use std::net::SocketAddr;

@@ -1,4 +1,4 @@
-//! Pending registrations: a member without a leader refuses them, but lists them, and submits them later. Knows no HTTP.
+//! Pending registrations: a member without a leader refuses them, but lists them, and submits them later.
 //!
 //! Invariant: no pending registration is acknowledged. Its client tries its next URL, and repeats the request.
 

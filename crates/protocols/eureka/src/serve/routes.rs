@@ -1,4 +1,4 @@
-//! Routes: the call that a method and a path name. Knows no body and no state.
+//! Routes: the call that a method and a path name.
 
 use std::borrow::Cow;
 

@@ -1,4 +1,4 @@
-//! Fields of an instance's body: their names, their places and their values. Knows the syntax of neither format.
+//! Fields of an instance's body: their names, their places and their values.
 //!
 //! A reader walks the body and asks [`Node::child`] for each name. It builds no tree, so unknown fields take no memory.
 

@@ -1,4 +1,4 @@
-//! An instance as Eureka's clients send and get it. Knows no format and no row.
+//! An instance as Eureka's clients send and get it.
 
 use std::collections::BTreeMap;
 

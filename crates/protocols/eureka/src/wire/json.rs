@@ -1,4 +1,4 @@
-//! JSON: the reader of an instance, and the syntax for the writer. Knows the meaning of no field.
+//! JSON: the reader of an instance, and the syntax for the writer.
 
 use std::fmt;
 

@@ -1,4 +1,4 @@
-//! Bodies of Eureka's requests and answers, in JSON and XML. Knows no HTTP server and no row.
+//! Bodies of Eureka's requests and answers, in JSON and XML.
 //!
 //! | module | content |
 //! |---|---|

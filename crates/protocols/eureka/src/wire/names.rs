@@ -1,4 +1,4 @@
-//! Names of XML elements for metadata keys, escaped as Eureka's server does. Knows no document.
+//! Names of XML elements for metadata keys, escaped as Eureka's server does.
 //!
 //! | in a key | in a name |
 //! |---|---|

@@ -1,4 +1,4 @@
-//! Messages between Eureka servers, in JSON: a batch of replicated calls, its answer, and the list of a peer. Knows no connection.
+//! Messages between Eureka servers, in JSON: a batch of replicated calls, its answer, and the list of a peer.
 
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;

@@ -1,7 +1,7 @@
 //! Writers of instances, applications and the parts of a list, with the fields in the order of Eureka's server.
 //!
 //! A list is its head, its applications with a separator between them, and its tail. An application's bytes depend on
-//! nothing around it, so a cache can keep them. Knows no compression.
+//! nothing around it, so a cache can keep them.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! XML: the reader of an instance, and the syntax for the writer. Knows the meaning of no field.
+//! XML: the reader of an instance, and the syntax for the writer.
 //!
 //! The reader expands only character references and the five entities of the standard. It opens no file and no URL.
 

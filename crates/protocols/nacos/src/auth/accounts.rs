@@ -1,4 +1,4 @@
-//! Operations on users, roles and permissions, with the checks of names and rights. Knows no transport.
+//! Operations on users, roles and permissions, with the checks of names and rights.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;

@@ -1,4 +1,4 @@
-//! Authentication and authorization: the user of a request, and its rights. Knows no transport.
+//! Authentication and authorization: the user of a request, and its rights.
 //!
 //! Both read the member's own state, so they work without a quorum. No header, address or built-in key replaces a login.
 

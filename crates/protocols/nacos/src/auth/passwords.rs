@@ -1,4 +1,4 @@
-//! The frame's hashes and secrets, with Nacos's rules and errors. Knows no user.
+//! The frame's hashes and secrets, with Nacos's rules and errors.
 
 use frontend::security::credentials::{self, HashError, Hasher};
 

@@ -1,4 +1,4 @@
-//! The patterns by which permissions name resources, and an index of many of them. Knows no user.
+//! The patterns by which permissions name resources, and an index of many of them.
 
 use std::collections::{BTreeMap, BTreeSet};
 

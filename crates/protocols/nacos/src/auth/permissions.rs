@@ -1,4 +1,4 @@
-//! Permissions: whether the roles of a user allow an action on a resource. Knows no token or connection.
+//! Permissions: whether the roles of a user allow an action on a resource.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! The key with which Nacos's servers sign tokens, for the time of a move. Knows no user and no clock.
+//! The key with which Nacos's servers sign tokens, for the time of a move. Reads no clock.
 //!
 //! The versions read a key that is no valid Base64 differently, so both readings are accepted:
 //!

@@ -1,4 +1,4 @@
-//! Access tokens: JSON Web Tokens, signed with HS256 by the key of their user, or by the key of Nacos's servers. Knows no table or clock.
+//! Access tokens: JSON Web Tokens, signed with HS256 by the key of their user, or by the key of Nacos's servers. Uses no table or clock.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;

@@ -1,4 +1,4 @@
-//! Copies of single configurations with their variants and versions, and their final comparison. Knows no schedule.
+//! Copies of single configurations with their variants and versions, and their final comparison.
 
 use std::collections::BTreeSet;
 

@@ -1,7 +1,7 @@
 //! The bridge to old Nacos servers: instances are copied both ways, and all other data from the old servers, which own them.
 //!
 //! Its row is replicated, and the leader runs it. A copy at the old servers is an HTTP instance, so it outlasts the leader's
-//! connections. A failed read changes nothing. Knows no client's connection.
+//! connections. A failed read changes nothing.
 
 mod accounts;
 mod compare;

@@ -1,4 +1,4 @@
-//! Copies of the namespaces of the old servers, and their final comparison. Knows nothing that a namespace holds.
+//! Copies of the namespaces of the old servers, and their final comparison.
 
 use std::collections::{BTreeMap, BTreeSet};
 

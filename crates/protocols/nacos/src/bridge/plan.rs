@@ -1,4 +1,4 @@
-//! The plan for the instances of one service: the lists of both sides and the time go in, and steps come out. Knows no socket, row or clock.
+//! The plan for the instances of one service: the lists of both sides and the time go in, and steps come out. Uses no socket, row or clock.
 //!
 //! Invariants:
 //!

@@ -1,4 +1,4 @@
-//! The choice of the configurations that a round reads. Knows no route.
+//! The choice of the configurations that a round reads.
 //!
 //! Long polls tell of changed contents, and the counts of the namespaces tell of new configurations. Probes and a slow pass over all
 //! configurations find the other changes. If a long poll fails, the round compares the lists with all contents instead.

@@ -1,4 +1,4 @@
-//! Browser of Nacos for the console: its collections, the login, and the kinds of errors. Knows no page.
+//! Browser of Nacos for the console: its collections, the login, and the kinds of errors.
 //!
 //! Changes go through the operations of `serve`, so they have the checks and limits of the ports.
 

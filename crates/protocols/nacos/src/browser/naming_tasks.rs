@@ -1,4 +1,4 @@
-//! Tasks of the console that edit a service or an instance: weight, protection threshold and metadata. Knows no page.
+//! Tasks of the console that edit a service or an instance: weight, protection threshold and metadata.
 //!
 //! The registry has no compare-and-set. So a run compares the preview's values with the newest state, and sends only what the user has changed.
 

@@ -1,4 +1,4 @@
-//! Rows for the data of a source server. The leader's own decisions write them, into a state in memory. Knows no HTTP.
+//! Rows for the data of a source server. The leader's own decisions write them, into a state in memory.
 
 use frontend::{Import, ImportError, ImportedRows};
 use node::{Context, NodeId, Protocol as _};

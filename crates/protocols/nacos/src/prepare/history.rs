@@ -1,4 +1,4 @@
-//! The history of configurations: adds a version for each change, and deletes versions beyond the limits. Knows no variant's rules.
+//! The history of configurations: adds a version for each change, and deletes versions beyond the limits.
 
 use std::collections::VecDeque;
 use std::ops::Bound;

@@ -1,4 +1,4 @@
-//! Rules of `conclave snapshot load` for configurations, accounts and locks. Knows no step of a load.
+//! Rules of `conclave snapshot load` for configurations, accounts and locks.
 
 use std::ops::Bound;
 

@@ -1,4 +1,4 @@
-//! Decisions on locks: acquisition, release and expiry. Knows no connection or clock.
+//! Decisions on locks: acquisition, release and expiry. Uses no connection or clock.
 //!
 //! **Invariant.** Only the holder releases a lock. It is known by its connection, or by its fencing token. So a client whose lock
 //! has expired cannot release the lock of the next holder.

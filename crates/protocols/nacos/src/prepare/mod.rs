@@ -1,4 +1,4 @@
-//! Decisions of the leader about configurations, namespaces, accounts and locks. Knows no connection, clock or file.
+//! Decisions of the leader about configurations, namespaces, accounts and locks. Uses no connection, clock or file.
 
 pub(crate) mod accounts;
 mod configs;

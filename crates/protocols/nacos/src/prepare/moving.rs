@@ -1,4 +1,4 @@
-//! Decisions about data from old servers, and about the bridge to them. Knows no instance: those lie in the registry.
+//! Decisions about data from old servers, and about the bridge to them. Instances are in the registry.
 //!
 //! Invariant: while a bridge exists, configurations and copied accounts change only by a [`Move`].
 

@@ -1,4 +1,4 @@
-//! Decisions about namespaces. Knows no configuration: as in Nacos, these need no namespace and outlive theirs.
+//! Decisions about namespaces. As in Nacos, configurations need no namespace and outlive theirs.
 
 use node::Context;
 use prost::Message as _;

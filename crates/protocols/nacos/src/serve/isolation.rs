@@ -1,4 +1,4 @@
-//! Isolation of a member: without a leader for long, it asks its gRPC clients to move. Knows no listener and no instance.
+//! Isolation of a member: without a leader for long, it asks its gRPC clients to move.
 //!
 //! The other members may have a quorum. A client that stayed would miss their changes, and its instances would expire there.
 

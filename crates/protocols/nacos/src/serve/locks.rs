@@ -1,4 +1,4 @@
-//! Operations on locks, with the checks of keys and rights. Knows no transport.
+//! Operations on locks, with the checks of keys and rights.
 
 use std::time::Duration;
 

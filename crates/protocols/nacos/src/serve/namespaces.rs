@@ -1,4 +1,4 @@
-//! Operations on namespaces, for all versions of the HTTP API. Knows no transport.
+//! Operations on namespaces, for all versions of the HTTP API.
 //!
 //! As in Nacos, clients may use a namespace that nobody created, and its configurations stay when it is removed.
 

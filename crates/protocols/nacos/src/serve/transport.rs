@@ -1,4 +1,4 @@
-//! The handler of one TCP connection: it sends each call to gRPC or to HTTP. Knows no type of request.
+//! The handler of one TCP connection: it sends each call to gRPC or to HTTP.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

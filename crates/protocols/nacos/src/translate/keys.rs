@@ -1,4 +1,4 @@
-//! The settings of a Nacos server, each with its counterpart or the reason why it has none. Knows no member.
+//! The settings of a Nacos server, each with its counterpart or the reason why it has none.
 
 use plumbing::pattern::matches;
 use settings::translation::{Document, SourceSetting};

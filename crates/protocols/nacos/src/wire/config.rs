@@ -1,4 +1,4 @@
-//! The JSON of gRPC's requests, responses and pushes about configurations. Checks no name and knows no row.
+//! The JSON of gRPC's requests, responses and pushes about configurations. Checks no name.
 
 use std::fmt;
 use std::marker::PhantomData;

@@ -1,4 +1,4 @@
-//! Messages that set up, check and end a gRPC connection. Knows no socket.
+//! Messages that set up, check and end a gRPC connection.
 
 use std::collections::BTreeMap;
 

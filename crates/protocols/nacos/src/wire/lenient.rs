@@ -1,4 +1,4 @@
-//! Readers of JSON fields for `#[serde(default, deserialize_with = "…")]`, as tolerant as Nacos's. Knows no message.
+//! Readers of JSON fields for `#[serde(default, deserialize_with = "…")]`, as tolerant as Nacos's.
 //!
 //! `null` stands for an absent field. Numbers and flags may come as strings, and strings as numbers or flags.
 

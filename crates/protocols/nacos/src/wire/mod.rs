@@ -1,4 +1,4 @@
-//! Messages of Nacos's gRPC protocol: a protobuf envelope around JSON. Knows no connection and no table.
+//! Messages of Nacos's gRPC protocol: a protobuf envelope around JSON.
 
 pub(crate) mod config;
 pub(crate) mod connection;

@@ -1,4 +1,4 @@
-//! Messages of service discovery, as JSON. Knows no connection, and checks no name.
+//! Messages of service discovery, as JSON. Checks no name.
 
 use std::collections::BTreeSet;
 use std::hash::{BuildHasher as _, RandomState};

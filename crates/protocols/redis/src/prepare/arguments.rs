@@ -1,4 +1,4 @@
-//! Numbers and options in the arguments of commands, with Redis's errors. Knows no key.
+//! Numbers and options in the arguments of commands, with Redis's errors.
 
 use std::ops::Range;
 

@@ -1,4 +1,4 @@
-//! The sums of `INCRBYFLOAT`. Knows no key.
+//! The sums of `INCRBYFLOAT`.
 //!
 //! Redis adds in the processor's `long double`, and prints 17 decimal places. So 0.1 and 0.2 give 0.3, which an `f64` does not.
 //! Members add in decimal with 17 places, and use an `f64` only beyond 10^21.

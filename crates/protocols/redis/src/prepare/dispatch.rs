@@ -1,4 +1,4 @@
-//! The table of commands: names, arities, and the function of each. Knows no command's arguments.
+//! The table of commands: names, arities, and the function of each.
 
 use bytes::Bytes;
 use resp::{CommandInfo, Value, errors};

@@ -1,4 +1,4 @@
-//! Commands on hashes. A hash keeps its fields in the order of insertion. Knows no row's format.
+//! Commands on hashes. A hash keeps its fields in the order of insertion.
 
 use bytes::Bytes;
 use resp::{Value, errors};

@@ -1,4 +1,4 @@
-//! `ZINTERSTORE`, by which a semaphore drops the weights of its expired holders. Knows no row's format.
+//! `ZINTERSTORE`, by which a semaphore drops the weights of its expired holders.
 
 use bytes::Bytes;
 use resp::Value;

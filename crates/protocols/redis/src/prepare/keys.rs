@@ -1,4 +1,4 @@
-//! Commands on keys of any type: deletion, lookups and listings. Knows no value.
+//! Commands on keys of any type: deletion, lookups and listings.
 
 use std::ops::Bound;
 

@@ -1,4 +1,4 @@
-//! Reads and writes of keys for one request, within its limits. Knows no command.
+//! Reads and writes of keys for one request, within its limits.
 //!
 //! **Invariant.** Each key has one row in its order of `SCAN`. A key has a deadline exactly if it has a lease, and no other key has that lease.
 

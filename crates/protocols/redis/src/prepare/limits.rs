@@ -1,4 +1,4 @@
-//! Limits of keys, values, scripts and requests, and their errors. Knows no configuration file.
+//! Limits of keys, values, scripts and requests, and their errors.
 
 use resp::Value;
 use settings::{KIB, MIB};

@@ -1,4 +1,4 @@
-//! Commands on lists, for the queues and signals of locks. Knows no row's format, and no client that waits.
+//! Commands on lists, for the queues and signals of locks.
 
 use std::ops::Range;
 use std::time::Duration;

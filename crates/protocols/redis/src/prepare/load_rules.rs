@@ -1,4 +1,4 @@
-//! Rules for Redis's keys in `conclave snapshot load`. Knows no step of a load.
+//! Rules for Redis's keys in `conclave snapshot load`.
 
 use frontend::migration::live::load::LoadRules;
 use state::{LeaseId, State, TableId, TableSpec};

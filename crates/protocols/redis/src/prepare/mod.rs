@@ -1,4 +1,4 @@
-//! Decisions of the leader, and reads of any member. Knows no connection, clock or file.
+//! Decisions of the leader, and reads of any member. Uses no connection, clock or file.
 //!
 //! **Invariants.**
 //! - A command, an `EXEC` or a script is one decision. Over a limit, it leaves nothing. After any other error, its earlier writes

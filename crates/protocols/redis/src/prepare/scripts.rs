@@ -1,5 +1,4 @@
 //! `EVAL` and the cache of scripts. The cache is replicated, so a client may load a script at one member and call it at another.
-//! Knows no Lua.
 
 use std::ops::Bound;
 

@@ -1,4 +1,4 @@
-//! Commands without a key: messages, the time, and those of a connection that a transaction may queue. Knows no subscriber.
+//! Commands without a key: messages, the time, and those of a connection that a transaction may queue.
 
 use bytes::Bytes;
 use resp::{Value, errors};

@@ -1,4 +1,4 @@
-//! Commands on sorted sets, for the timeouts of fair locks and semaphores. Knows no row's format.
+//! Commands on sorted sets, for the timeouts of fair locks and semaphores.
 
 use std::ops::Range;
 

@@ -1,4 +1,4 @@
-//! Commands on strings and counters. Knows no row's format.
+//! Commands on strings and counters.
 
 use bytes::Bytes;
 use resp::{Value, errors};

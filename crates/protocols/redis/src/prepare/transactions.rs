@@ -1,4 +1,4 @@
-//! `EXEC`: the check of watched keys, and the queued commands as one decision. Knows no connection's queue.
+//! `EXEC`: the check of watched keys, and the queued commands as one decision.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;

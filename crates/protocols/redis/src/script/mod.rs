@@ -1,4 +1,4 @@
-//! Scripts: Lua with the globals, conversions and error texts of Redis. It knows no command and no table.
+//! Scripts: Lua with the globals, conversions and error texts of Redis. It uses no command and no table.
 
 mod conversions;
 mod globals;

@@ -1,4 +1,4 @@
-//! `BLPOP` and `BRPOP`: a client waits at its own member, which asks the leader only once it sees an element. Knows no socket.
+//! `BLPOP` and `BRPOP`: a client waits at its own member, which asks the leader only once it sees an element.
 //!
 //! The leader keeps nothing about waiters, so a change of the leader ends no wait.
 

@@ -1,4 +1,4 @@
-//! Counts the subscribers of all members, for `PUBSUB` and the reply of `PUBLISH`. Knows no message.
+//! Counts the subscribers of all members, for `PUBSUB` and the reply of `PUBLISH`.
 //!
 //! A question is an array in RESP: the subcommand or `publish`, and its arguments. An answer is an array of the member's own part and of
 //! the members that it knows to be [gone](super::presence).

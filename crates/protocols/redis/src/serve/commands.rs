@@ -1,4 +1,4 @@
-//! The way of each command: into a transaction, to the leader, or to this member's state. Knows no command's effect.
+//! The way of each command: into a transaction, to the leader, or to this member's state.
 //!
 //! **A read sees the writes before it, and none behind it.** So the waiting commands of a connection all take one [`Route`]. A read
 //! behind a waiting write goes to the leader in the same stream. A write behind a read of this member's state waits for that read.

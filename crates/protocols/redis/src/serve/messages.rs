@@ -1,4 +1,4 @@
-//! Published messages, from the change feed to this member's subscribers. Knows no connection.
+//! Published messages, from the change feed to this member's subscribers.
 
 use std::future::poll_fn;
 use std::pin::pin;

@@ -1,4 +1,4 @@
-//! Members that have lost the leader: this one, and in the leader's view the others. Knows no command.
+//! Members that have lost the leader: this one, and in the leader's view the others.
 //!
 //! Invariant: **a running member closes its subscribers before the leader lets a count go on without it.** Some libraries hold a lock
 //! by a subscription. Time counts in ticks, so that a stall of this process proves nothing.

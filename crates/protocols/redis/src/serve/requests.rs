@@ -1,4 +1,4 @@
-//! Requests to the leader and reads of this member's state, with their audit lines and their errors. Knows no session.
+//! Requests to the leader and reads of this member's state, with their audit lines and their errors.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! The clients of this member that wait for lists, in one line for each key. Knows no command and no state.
+//! The clients of this member that wait for lists, in one line for each key.
 //!
 //! **Invariant.** Each line has one first waiter, and a waiter that becomes the first is woken. Only that one watches the key, so a
 //! push costs the leader at most one pop for each member, with any number of waiters.

@@ -1,4 +1,4 @@
-//! The 16 databases, and the rows of their keys. Knows no command.
+//! The 16 databases, and the rows of their keys.
 
 use std::borrow::Cow;
 use std::ops::Bound::{Excluded, Included};

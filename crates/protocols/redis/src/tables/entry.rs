@@ -1,4 +1,4 @@
-//! The row of one key: its type, its deadline and its value. Knows no command.
+//! The row of one key: its type, its deadline and its value.
 //!
 //! ```text
 //! u8 type, u64 deadline in Unix milliseconds (0 for none), then by type; all big-endian:

@@ -1,5 +1,4 @@
-//! Spread values: hashes, lists and sorted sets with rows for each element, so that a change writes no other element. Knows no
-//! command and no limit.
+//! Spread values: hashes, lists and sorted sets with rows for each element, so that a change writes no other element.
 //!
 //! ```text
 //! type        key in ELEMENTS                 value; all numbers are big-endian

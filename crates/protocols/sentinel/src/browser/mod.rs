@@ -1,4 +1,4 @@
-//! Replica sets in the console, and the planned failover as a task. Knows no page, and shows no password.
+//! Replica sets in the console, and the planned failover as a task. Shows no password.
 
 mod failover;
 pub(crate) mod labels;

@@ -1,4 +1,4 @@
-//! Inputs and actions of a controller: all that passes between it and its driver. Knows no socket and no wire format.
+//! Inputs and actions of a controller: all that passes between it and its driver. Uses no socket and no wire format.
 
 use std::net::IpAddr;
 use std::time::Duration;

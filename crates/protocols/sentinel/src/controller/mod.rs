@@ -1,5 +1,5 @@
 //! The controller of one replica set, as a plain value: rows, replies and the time go in, commands and changes of the row come out.
-//! The leader runs one for each set. Knows no socket, clock or task.
+//! The leader runs one for each set. Uses no socket, clock or task.
 //!
 //! | failover | steps; a commit stands before each |
 //! |---|---|

@@ -1,4 +1,4 @@
-//! Observations of one server: its last answer, its silence, its connection and its last command. Knows no other server and no row.
+//! Observations of one server: its last answer, its silence, its connection and its last command.
 
 use std::time::Duration;
 

@@ -1,5 +1,4 @@
 //! The topology of a replica set as its row holds it, and the request that replaces it. Tags are in the log, so they never change.
-//! Knows no observation.
 
 use std::fmt;
 use std::iter::once;

@@ -1,4 +1,4 @@
-//! One connection to a server: pipelines of requests, the login, and renamed commands. Knows no timeout and no retry.
+//! One connection to a server: pipelines of requests, the login, and renamed commands. Has no timeout and no retry.
 
 use std::collections::BTreeMap;
 use std::io;

@@ -1,4 +1,4 @@
-//! Opening of connections to servers: names, sockets, TLS, and the limit on connections. Knows no command.
+//! Opening of connections to servers: names, sockets, TLS, and the limit on connections.
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;

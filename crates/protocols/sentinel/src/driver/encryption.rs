@@ -1,4 +1,4 @@
-//! TLS towards servers: its files and its errors. Knows no command.
+//! TLS towards servers: its files and its errors.
 
 use std::path::Path;
 

@@ -1,4 +1,4 @@
-//! Parsing of a server's `INFO`, and of the hello messages of Redis's Sentinels. Any bytes may come. Knows no connection.
+//! Parsing of a server's `INFO`, and of the hello messages of Redis's Sentinels. Any bytes may come.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Sentinel's events, as the difference between two rows of a set. Knows no subscriber.
+//! Sentinel's events, as the difference between two rows of a set.
 
 use crate::controller::{Address, Server, Topology};
 use crate::tables::{Event, Events, ReplicaSet};

@@ -1,4 +1,4 @@
-//! Rules for the rows of Sentinel in `conclave snapshot load`. Knows no step of a load.
+//! Rules for the rows of Sentinel in `conclave snapshot load`.
 //!
 //! A load does not take the servers back in time. With an old topology, the controller could make the master copy a former master.
 

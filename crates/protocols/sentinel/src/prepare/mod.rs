@@ -1,4 +1,4 @@
-//! Decisions of the leader, as functions of state and command. Knows no connection, clock or server.
+//! Decisions of the leader, as functions of state and command. Uses no connection, clock or server.
 
 mod events;
 #[cfg(test)]

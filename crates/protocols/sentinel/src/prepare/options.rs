@@ -1,4 +1,4 @@
-//! The options of `SENTINEL SET`: their names, values and limits. Knows no row.
+//! The options of `SENTINEL SET`: their names, values and limits.
 
 use std::ops::RangeInclusive;
 

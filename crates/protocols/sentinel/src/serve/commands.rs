@@ -1,4 +1,4 @@
-//! The commands of Sentinel's port: their names, their arguments, and the requests that they make. Knows no field of a reply.
+//! The commands of Sentinel's port: their names, their arguments, and the requests that they make.
 
 use bytes::Bytes;
 use resp::{Answer, Client, CommandInfo, Mode, Request, Service, Value, errors, parse_integer, printable};

@@ -1,4 +1,4 @@
-//! The fields of a master, a replica and a Sentinel, with Redis's names and order. All values are strings. Knows no command.
+//! The fields of a master, a replica and a Sentinel, with Redis's names and order. All values are strings.
 //!
 //! Each field by which a client chooses a server comes from the row. Times and offsets come from
 //! observations, which only the leader has. Other members show 0.

@@ -1,4 +1,4 @@
-//! The members as Sentinels, and the reserved set that names the leader's port for locks. Knows no row and no connection.
+//! The members as Sentinels, and the reserved set that names the leader's port for locks.
 
 use node::{MemberStatus, NodeId, Status};
 use plumbing::address::{HostPort, bare};

@@ -1,4 +1,4 @@
-//! Replies about sets, from one state. Knows no argument of a command, and changes nothing.
+//! Replies about sets, from one state. Changes nothing.
 
 use std::iter::once;
 use std::ops::Bound;

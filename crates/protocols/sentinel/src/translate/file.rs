@@ -1,4 +1,4 @@
-//! Lines of `sentinel.conf`, with the files that it includes. Knows the meaning of no other directive.
+//! Lines of `sentinel.conf`, with the files that it includes.
 
 use std::path::{Path, PathBuf};
 

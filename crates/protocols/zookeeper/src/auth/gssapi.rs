@@ -1,4 +1,4 @@
-//! Kerberos as ZooKeeper uses it: the keytab of the settings, and the `sasl` identity of a principal. Knows no connection.
+//! Kerberos as ZooKeeper uses it: the keytab of the settings, and the `sasl` identity of a principal.
 
 use std::fs::File;
 use std::io::Read as _;

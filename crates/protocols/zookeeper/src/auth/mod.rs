@@ -1,4 +1,4 @@
-//! Authentication schemes and ACL checks. It knows neither tables nor sockets.
+//! Authentication schemes and ACL checks.
 
 mod digest;
 pub(crate) mod gssapi;

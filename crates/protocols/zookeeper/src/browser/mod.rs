@@ -1,4 +1,4 @@
-//! Browsing and editing of nodes and sessions for the console, with the ACL checks of the client port. Knows no page.
+//! Browsing and editing of nodes and sessions for the console, with the ACL checks of the client port.
 
 mod change;
 mod deleted;

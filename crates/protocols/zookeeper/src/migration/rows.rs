@@ -1,5 +1,4 @@
-//! Nodes and sessions of a ZooKeeper server as rows. Every number that clients see stays: zxids, versions and sequence numbers. Knows no
-//! file and no connection.
+//! Nodes and sessions of a ZooKeeper server as rows. Every number that clients see stays: zxids, versions and sequence numbers.
 
 use std::borrow::Cow;
 

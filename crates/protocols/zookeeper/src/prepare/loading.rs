@@ -1,4 +1,4 @@
-//! Rules of `conclave snapshot load` for ZooKeeper's rows. Knows no step of a load.
+//! Rules of `conclave snapshot load` for ZooKeeper's rows.
 
 use frontend::migration::live::load::LoadRules;
 use frontend::view::browser::BrowseResult;

@@ -1,4 +1,4 @@
-//! Kerberos logins of a connection, with the replay caches of the member and of the cluster. Knows no message of Kerberos.
+//! Kerberos logins of a connection, with the replay caches of the member and of the cluster.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant, SystemTime};

@@ -1,4 +1,4 @@
-//! A read as a value, so that it can be answered on any thread and more than once. It knows no connection and no watch.
+//! A read as a value, so that it can be answered on any thread and more than once.
 
 use std::borrow::Cow;
 use std::sync::Arc;

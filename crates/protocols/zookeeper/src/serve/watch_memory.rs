@@ -1,4 +1,4 @@
-//! The memory that watches take: those of one client address, and those of all. Knows no watch.
+//! The memory that watches take: those of one client address, and those of all.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;

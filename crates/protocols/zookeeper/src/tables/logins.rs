@@ -1,4 +1,4 @@
-//! The cluster's replay cache for Kerberos logins. Knows no ticket.
+//! The cluster's replay cache for Kerberos logins.
 //!
 //! Its rows lie behind all others in the table of sessions, where older programs ignore them. A table of its own would be optional,
 //! and members would serve no client until an upgrade is finished.

@@ -1,4 +1,4 @@
-//! Paths: which are allowed, and where a node's rows lie in the tables. It knows no rows, only their keys.
+//! Paths: which are allowed, and where a node's rows lie in the tables.
 //!
 //! A node's row lies under *parent path*, a zero byte, *name*: so the children of a node are one run of keys,
 //! in order, with nothing of the grandchildren in between. The root, which has no parent, lies under `/`; every

@@ -1,5 +1,4 @@
-//! Read requests: records made from a committed state. It knows no connection; whether a watch is left behind
-//! is the front end's business.
+//! Read requests: records made from a committed state. The front end decides whether a read leaves a watch.
 
 use std::borrow::Cow;
 

@@ -1,4 +1,4 @@
-//! Digests that stand for watched paths. An event takes its path from the changed row, so a watch needs no copy. Knows no watch.
+//! Digests that stand for watched paths. An event takes its path from the changed row, so a watch needs no copy.
 //!
 //! The hash has a secret key for each process, so no client can choose paths with the same digest. A digest has 127 random bits.
 //! With ten million watches and a trillion changed paths, the chance that any two are confused is below 1 in 10^19.

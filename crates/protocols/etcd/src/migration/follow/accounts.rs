@@ -1,5 +1,4 @@
-//! Users and roles of a running etcd. Its API tells everything but the hashes of passwords, so they are read from a snapshot. Knows no
-//! connection.
+//! Users and roles of a running etcd. Its API tells everything but the hashes of passwords, so they are read from a snapshot.
 
 use std::path::Path;
 

@@ -1,4 +1,4 @@
-//! The end of a live import: both sides are compared, etcd stands still, and its last changes are taken. Knows no row.
+//! The end of a live import: both sides are compared, etcd stands still, and its last changes are taken.
 
 use std::time::{Duration, Instant};
 

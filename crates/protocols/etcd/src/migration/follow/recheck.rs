@@ -1,4 +1,4 @@
-//! Before the members serve the copy: whether etcd still refuses writes, and has the users that `--finish` copied. Knows no row.
+//! Before the members serve the copy: whether etcd still refuses writes, and has the users that `--finish` copied.
 
 use std::time::Duration;
 

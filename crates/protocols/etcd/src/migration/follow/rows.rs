@@ -1,4 +1,4 @@
-//! Keys, leases and users as rows, in orders that no limit refuses. Knows what etcd sends, not when.
+//! Keys, leases and users as rows, in orders that no limit refuses.
 
 use std::collections::BTreeSet;
 use std::os::unix::fs::OpenOptionsExt as _;

@@ -1,4 +1,4 @@
-//! The running etcd that is followed: its keys in pages, its changes as they come, its leases, and its standing. Knows no row.
+//! The running etcd that is followed: its keys in pages, its changes as they come, its leases, and its standing.
 
 use std::fs::File;
 use std::io::Write as _;

@@ -1,4 +1,4 @@
-//! Passes encoded messages through a gRPC client as they are. Knows no message.
+//! Passes encoded messages through a gRPC client as they are.
 
 use bytes::{Buf, BufMut};
 use tonic::Status;

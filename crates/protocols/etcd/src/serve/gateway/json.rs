@@ -1,5 +1,5 @@
 //! Messages to JSON and back, in protobuf's mapping as etcd's gateway uses it: names as in the descriptions, 64-bit
-//! numbers as text, bytes in base64, defaults left out; unknown names are ignored. Knows no message by name.
+//! numbers as text, bytes in base64, defaults left out; unknown names are ignored.
 
 use axum::body::Bytes;
 use prost_reflect::MessageDescriptor;

@@ -1,5 +1,5 @@
 //! The JSON gateway: the same services over plain HTTP, on the same port. A request is turned into a message by the
-//! service's own description and handed to the very services that gRPC clients call. Knows no single service.
+//! service's own description and handed to the very services that gRPC clients call.
 
 mod codec;
 #[cfg(test)]

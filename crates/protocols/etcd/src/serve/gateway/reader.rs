@@ -1,5 +1,5 @@
 //! Turns JSON into an encoded message as it reads, so it takes about as much memory as the text has. Unknown names are skipped
-//! without being stored. Knows no message by name.
+//! without being stored.
 //!
 //! Only messages and lists are handled here. Each single value goes to the library that knows protobuf's mapping to JSON.
 

@@ -1,5 +1,4 @@
 //! The bodies of the gateway's requests: read within the memory of their connection, and within `etcd.receive_timeout`.
-//! Knows no method.
 
 use std::sync::Arc;
 

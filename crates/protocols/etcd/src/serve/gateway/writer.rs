@@ -1,4 +1,4 @@
-//! Turns an encoded message into JSON as it reads, without a decoded copy. Knows no message by name.
+//! Turns an encoded message into JSON as it reads, without a decoded copy.
 //!
 //! The messages are those of our own services: the elements of a list stand together, and defaults are left out. The API has no
 //! maps, no floats and no numbers of fixed width.

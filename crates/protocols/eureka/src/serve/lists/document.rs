@@ -1,4 +1,4 @@
-//! A rendered answer, and the bodies that send it. All connections share its bytes. Knows no format and no instance.
+//! A rendered answer, and the bodies that send it. All connections share its bytes.
 
 use std::convert::Infallible;
 use std::pin::Pin;

@@ -1,4 +1,4 @@
-//! Compressed parts of answers, and the cache of their plain bytes. Knows no format and no instance.
+//! Compressed parts of answers, and the cache of their plain bytes.
 //!
 //! A part is raw deflate data that ends at a byte boundary and refers to no earlier part. So any sequence of parts is a gzip body
 //! once it has a header and a trailer. Plain bytes are twenty times as large: they are made on demand, and kept within a limit.

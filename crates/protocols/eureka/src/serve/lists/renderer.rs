@@ -1,4 +1,4 @@
-//! Renders the answer to a query from one state. It keeps the index and the sections, but no decoded instance. Knows no HTTP.
+//! Renders the answer to a query from one state. It keeps the index and the sections, but no decoded instance.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

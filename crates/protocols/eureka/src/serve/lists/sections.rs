@@ -1,4 +1,4 @@
-//! Sections of a long list: runs of applications that are compressed together. Knows no instance.
+//! Sections of a long list: runs of applications that are compressed together.
 //!
 //! A change renders only its own section again. Deflate starts anew in each section, so a section for each small application would
 //! make the list about twice as large. An application's own name and size decide whether it ends a section. So a new

@@ -1,4 +1,4 @@
-//! The comparison of a peer's list with the registry. Knows no connection, and changes nothing.
+//! The comparison of a peer's list with the registry. Changes nothing.
 //!
 //! Eureka serves its list from caches. A change can take 30 seconds to show in it, and a renewal 3.5 minutes.
 

@@ -1,4 +1,4 @@
-//! The leader's rounds with one peer: it reads the list, copies instances, and keeps replicas alive. Knows no batch.
+//! The leader's rounds with one peer: it reads the list, copies instances, and keeps replicas alive.
 //!
 //! Eureka's own replication repairs an instance only at its next renewal, and a server that starts copies the list of any peer.
 //! So the registry must be complete before a server names this cluster.

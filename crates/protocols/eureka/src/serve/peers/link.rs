@@ -1,4 +1,4 @@
-//! The keys of the replication, and HTTP requests to one Eureka server. It follows no redirect. Knows no message.
+//! The keys of the replication, and HTTP requests to one Eureka server. It follows no redirect.
 
 use std::io::Read as _;
 use std::path::{Path, PathBuf};

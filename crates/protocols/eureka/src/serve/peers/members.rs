@@ -1,4 +1,4 @@
-//! The search for members that do not replicate: they lack `eureka.peers`. Knows no peer.
+//! The search for members that do not replicate: they lack `eureka.peers`.
 //!
 //! Such a member passes no call on, and reads no list while it leads.
 

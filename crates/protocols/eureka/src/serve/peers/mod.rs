@@ -1,4 +1,4 @@
-//! Replication with Eureka servers, the *peers*, while clients move. Knows no list of this cluster's clients.
+//! Replication with Eureka servers, the *peers*, while clients move.
 //!
 //! | module | content |
 //! |---|---|

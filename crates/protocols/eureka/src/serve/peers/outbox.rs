@@ -1,4 +1,4 @@
-//! The calls of this member's clients on their way to one peer. Knows no list.
+//! The calls of this member's clients on their way to one peer.
 //!
 //! The queue holds the names of instances, and their messages are made from the state when they are sent. So calls merge, their order
 //! cannot matter, and a link that heals gets nothing outdated.

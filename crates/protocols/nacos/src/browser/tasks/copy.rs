@@ -1,4 +1,4 @@
-//! Tasks that write many configurations into one namespace: clone and import, with Nacos's policies. Knows no zip format.
+//! Tasks that write many configurations into one namespace: clone and import, with Nacos's policies.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! Tasks that create a configuration, and that edit its type, description, tags and application. Knows no beta variant.
+//! Tasks that create a configuration, and that edit its type, description, tags and application.
 
 use frontend::view::Text;
 use frontend::view::browser::{

@@ -1,4 +1,4 @@
-//! Tasks of configurations and namespaces in the console: their offers, and the way to their steps. Knows no page.
+//! Tasks of configurations and namespaces in the console: their offers, and the way to their steps.
 //!
 //! Each task makes its plan from one state. The preview shows that plan. The run makes it again from the newest state, and
 //! refuses if its token differs from the confirmed one.

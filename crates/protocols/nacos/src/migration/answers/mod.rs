@@ -1,4 +1,4 @@
-//! The JSON of a source server, in the spellings of v1 and v3. Knows no path and no row.
+//! The JSON of a source server, in the spellings of v1 and v3.
 
 mod accounts;
 mod configs;

@@ -1,5 +1,5 @@
 //! Conversion of the old servers' answers into rows and commands, with the checks of the serving side. The import and the bridge
-//! share it. Knows no HTTP, and changes no state.
+//! share it. Changes no state.
 
 mod accounts;
 mod configs;

@@ -1,4 +1,4 @@
-//! Calls of the old servers' HTTP API. Reads use v1 or v3, and changes use v1. Knows no row, and checks no name.
+//! Calls of the old servers' HTTP API. Reads use v1 or v3, and changes use v1. Checks no name.
 
 mod accounts;
 mod configs;

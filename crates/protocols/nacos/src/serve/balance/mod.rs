@@ -1,4 +1,4 @@
-//! The balance of gRPC clients: members ask each other for their loads, and tell clients to move. Knows no listener and no instance.
+//! The balance of gRPC clients: members ask each other for their loads, and tell clients to move.
 
 mod plan;
 

@@ -1,4 +1,4 @@
-//! Decides how many clients leave a member. Knows no connection and no clock: it counts rounds.
+//! Decides how many clients leave a member. Reads no clock: it counts rounds.
 //!
 //! A client may come back: it has one address, or a load balancer chooses for it. So a member goes on only while its moves
 //! bring a count to a new low. Counts cannot fall for ever, so the moves end.

@@ -1,6 +1,6 @@
 //! Fuzzy watches of configurations: a client hears which configurations match a pattern, and when one appears or disappears.
 //!
-//! Each watch is a task that sends one push at a time, so the client gets them in order. Knows no content.
+//! Each watch is a task that sends one push at a time, so the client gets them in order.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Operations on configurations, for gRPC and all versions of the HTTP API. Each checks names and rights. Knows no transport.
+//! Operations on configurations, for gRPC and all versions of the HTTP API. Each checks names and rights.
 //!
 //! Reads need no quorum. If an old answer could mislead the client, the member first asks the leader for the newest state.
 

@@ -1,4 +1,4 @@
-//! Checks of names, and patterns of names. Knows no row.
+//! Checks of names, and patterns of names.
 
 use super::{ConfigKey, Variant};
 use crate::error::Error;

@@ -1,4 +1,4 @@
-//! The stream of a connection: its set-up, its pushes and their acknowledgements, and the detection of dead clients. Knows no push's content.
+//! The stream of a connection: its set-up, its pushes and their acknowledgements, and the detection of dead clients.
 
 use std::pin::Pin;
 use std::sync::Arc;

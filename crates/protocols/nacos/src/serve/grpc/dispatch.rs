@@ -1,4 +1,4 @@
-//! Dispatch of unary calls by their type, within the memory of their connection. Knows no field of a request.
+//! Dispatch of unary calls by their type, within the memory of their connection.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

@@ -1,4 +1,4 @@
-//! The queue of one connection's pushes, as a plain value. Knows no socket and no clock.
+//! The queue of one connection's pushes, as a plain value. Uses no socket and no clock.
 //!
 //! Invariants: a key has at most one attempt under way. A key leaves the queue only after an acknowledgement of an attempt that
 //! began after its last `add`, or when its maker has nothing to send.

@@ -1,4 +1,4 @@
-//! Lists of instances on their way to subscribers: one copy of each, charged once. Knows no service and no socket.
+//! Lists of instances on their way to subscribers: one copy of each, charged once.
 //!
 //! A connection holds a [`Loan`], and copies one piece at a time. So the member can drop a list that no client reads.
 //! Small and large lists have a lane each. A lane exceeds its limit by at most one list, and leaves the rest of the budget to answers.

@@ -1,4 +1,4 @@
-//! Runs the long passes of HTTP calls on blocking threads, so that beats and pushes go on. Knows no path.
+//! Runs the long passes of HTTP calls on blocking threads, so that beats and pushes go on.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Reads the body of a request within Nacos's limits. Knows no format.
+//! Reads the body of a request within Nacos's limits.
 
 use axum::body::Body;
 use axum::http::StatusCode;

@@ -1,4 +1,4 @@
-//! Serves the probes and the server state, which need no login. Knows no configuration.
+//! Serves the probes and the server state, which need no login.
 
 use std::collections::BTreeMap;
 

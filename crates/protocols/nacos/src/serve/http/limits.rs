@@ -1,4 +1,4 @@
-//! The keys of the section `[nacos]` that only the HTTP APIs use. Knows no request.
+//! The keys of the section `[nacos]` that only the HTTP APIs use.
 
 use std::time::Duration;
 

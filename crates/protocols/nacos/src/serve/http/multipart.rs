@@ -1,4 +1,4 @@
-//! The parameters and the file of a `multipart/form-data` body. Knows no route.
+//! The parameters and the file of a `multipart/form-data` body.
 
 use bytes::Bytes;
 

@@ -1,4 +1,4 @@
-//! Parameters of a request, from its query and its form. Knows no path.
+//! Parameters of a request, from its query and its form.
 //!
 //! The bytes are always UTF-8: clients announce `charset=GBK` over UTF-8. An empty value counts as absent, because clients send empty
 //! strings for numbers.

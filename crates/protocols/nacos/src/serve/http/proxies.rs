@@ -1,4 +1,4 @@
-//! Finds the address of a client behind trusted proxies. Knows no path.
+//! Finds the address of a client behind trusted proxies.
 
 use std::net::IpAddr;
 

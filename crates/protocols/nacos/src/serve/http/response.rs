@@ -1,4 +1,4 @@
-//! Responses and refusals in the forms of the HTTP APIs v1, v2 and v3. Knows no path.
+//! Responses and refusals in the forms of the HTTP APIs v1, v2 and v3.
 
 use axum::body::Body;
 use axum::http::header::{CONTENT_TYPE, X_CONTENT_TYPE_OPTIONS};

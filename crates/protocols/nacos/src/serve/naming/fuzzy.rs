@@ -1,4 +1,4 @@
-//! Fuzzy watches: tell a client which services match a pattern, and when one appears or vanishes. Knows no instance.
+//! Fuzzy watches: tell a client which services match a pattern, and when one appears or vanishes.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,4 +1,4 @@
-//! Operations on instances that belong to no connection, and an operator's overrides. Knows no transport.
+//! Operations on instances that belong to no connection, and an operator's overrides.
 
 use registry::{
     Address, Beat, CheckKind, Clients, Deregister, Instance, Listed, Metadata, Refusal, Register, Revive, ServiceName,

@@ -1,4 +1,4 @@
-//! Lists of instances as clients get them, each with its time. Knows no subscriber.
+//! Lists of instances as clients get them, each with its time.
 //!
 //! Clients drop a list that is not newer than their own. So the time never falls, and it is read before the state: a list that
 //! lacks a change is never newer than that change.

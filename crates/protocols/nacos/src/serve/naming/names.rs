@@ -1,4 +1,4 @@
-//! Names of services and instances, and the checks of their values. Knows no state and no caller.
+//! Names of services and instances, and the checks of their values.
 
 use registry::{Address, Instance, Metadata, ServiceName};
 

@@ -1,4 +1,4 @@
-//! Probes of one persistent instance, by TCP or HTTP. Knows no earlier result and no other instance.
+//! Probes of one persistent instance, by TCP or HTTP.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::LazyLock;

@@ -1,4 +1,4 @@
-//! Leases of gRPC connections, which hold their ephemeral instances. Knows no subscriber.
+//! Leases of gRPC connections, which hold their ephemeral instances.
 //!
 //! A lease ends at once when its client closes. It runs out by itself when its member stops, so the client has time to register at
 //! another member.

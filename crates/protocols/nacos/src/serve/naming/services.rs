@@ -1,4 +1,4 @@
-//! Operations on services and their clusters. Knows no transport.
+//! Operations on services and their clusters.
 
 use registry::{Cluster, CreateService, DeleteService, Metadata, Service, ServiceName, SetCluster, UpdateService};
 

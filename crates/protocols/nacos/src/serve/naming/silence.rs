@@ -1,4 +1,4 @@
-//! Counts the rounds in which a client has sent nothing. Knows no connection, and a stall of the member counts as one round.
+//! Counts the rounds in which a client has sent nothing. A stall of the member counts as one round.
 //!
 //! The leader learns of a silent client well before its connection is closed. By then it can tell a failed path from one dead client.
 

@@ -1,4 +1,4 @@
-//! Decides when a client must connect again after a failed publication. Knows no connection and no clock: it counts renewals of the lease.
+//! Decides when a client must connect again after a failed publication. Reads no clock: it counts renewals of the lease.
 //!
 //! Clients register all their instances on each new connection. Go's client does so once, and does not repeat a failed request.
 

@@ -1,4 +1,4 @@
-//! Requests in the notation of the recordings, and a server that fails its test after an unknown one. Knows no route.
+//! Requests in the notation of the recordings, and a server that fails its test after an unknown one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};

@@ -1,4 +1,4 @@
-//! A member that can run a bridge. Knows no old server.
+//! A member that can run a bridge.
 
 use crate::Member;
 

@@ -1,4 +1,4 @@
-//! A model of Redis servers: roles, replication, connections and the words of commands. Knows no controller.
+//! A model of Redis servers: roles, replication, connections and the words of commands.
 
 use std::collections::BTreeSet;
 use std::mem::replace;

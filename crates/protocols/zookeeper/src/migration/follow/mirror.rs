@@ -1,4 +1,4 @@
-//! The tree of the source as rows, in orders that no limit refuses: all rows in parts, or those that changed. Knows no connection.
+//! The tree of the source as rows, in orders that no limit refuses: all rows in parts, or those that changed.
 //!
 //! Keys, counts of children and usages are those of the tree at the last call of [`Mirror::changes`]. So that call comes before each
 //! [`Mirror::part`].

@@ -1,4 +1,4 @@
-//! The lines that show progress and lag. Knows no connection.
+//! The lines that show progress and lag.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 

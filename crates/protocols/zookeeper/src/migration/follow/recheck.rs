@@ -1,4 +1,4 @@
-//! Before the members serve the copy: whether the servers were started again after `--finish`. Knows no row.
+//! Before the members serve the copy: whether the servers were started again after `--finish`.
 //!
 //! ```text
 //! last position   1, then three lines of text: the election addresses with commas, dataLogDir, dataDir

@@ -1,5 +1,5 @@
 //! The running servers: a thread follows their leader, whichever server that is. It answers the leader's pings while the members are
-//! busy. Knows no row.
+//! busy.
 
 use std::io;
 use std::str::FromStr;

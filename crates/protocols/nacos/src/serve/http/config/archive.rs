@@ -1,4 +1,4 @@
-//! Reads and writes zip archives in memory. Knows no configuration. No entry's name ever becomes a path.
+//! Reads and writes zip archives in memory. No entry's name ever becomes a path.
 
 use std::collections::BTreeSet;
 use std::io::{Cursor, Read as _, Write as _};

@@ -1,4 +1,4 @@
-//! Serves the query, publication and removal of a configuration. Knows no list and no history.
+//! Serves the query, publication and removal of a configuration.
 
 use std::time::{Duration, UNIX_EPOCH};
 

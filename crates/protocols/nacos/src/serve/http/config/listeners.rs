@@ -1,4 +1,4 @@
-//! Serves the lists of listeners, and the clients' own reports. Knows only the clients of this member.
+//! Serves the lists of listeners, and the clients' own reports. Sees only the clients of this member.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;

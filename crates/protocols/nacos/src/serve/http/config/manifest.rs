@@ -1,4 +1,4 @@
-//! Maps configurations to the entries of an exported archive, and back. Knows no zip format and no request.
+//! Maps configurations to the entries of an exported archive, and back.
 //!
 //! Each configuration is the entry `GROUP/DATA_ID`. `.metadata.yml` lists them with their attributes. The older `.meta.yml` has only
 //! lines `GROUP.DATA~ID.app=NAME`.

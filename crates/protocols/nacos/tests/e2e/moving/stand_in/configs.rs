@@ -1,4 +1,4 @@
-//! Configurations of the stand-in, with their variants and history. Knows no login.
+//! Configurations of the stand-in, with their variants and history.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Services of the stand-in. All instances are healthy. Knows no login.
+//! Services of the stand-in. All instances are healthy.
 
 use std::collections::{BTreeMap, BTreeSet};
 

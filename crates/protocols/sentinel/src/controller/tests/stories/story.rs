@@ -1,4 +1,4 @@
-//! A story: the persistence of each server, and a list of events. Knows no coordinator.
+//! A story: the persistence of each server, and a list of events.
 //!
 //! Its text is the persistence of the servers, the habits of the set, a colon, and the events: `aof none ttls: stop 0, kill 1, start 1 empty`.
 //! Server 0 is the master at the beginning.
