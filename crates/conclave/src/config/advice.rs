@@ -242,7 +242,8 @@ fn switched_off(configuration: &Configuration) -> Vec<String> {
         let section = format!("{protocol}.");
         let listened = configuration.listen.keys().filter(|port| port.split('_').next() == Some(protocol));
         let listen = listened.map(|port| format!("listen.{port}"));
-        let further = stated.keys().filter(|key| key.starts_with(&section) && key.ends_with("listen")).cloned();
+        let further =
+            stated.keys().filter(|key| key.starts_with(&section) && Configuration::is_listen_key(key)).cloned();
         for key in listen.chain(further) {
             found.push(format!("{key} has no effect: members.{protocol} of {name} is missing"));
         }

@@ -1,71 +1,40 @@
 //! The settings of a running member for its admin address, and the rule for which of them must be equal on all members.
 //!
 //! The leader decides by its own settings, so a member that missed a change behaves differently once it leads. Each key is therefore
-//! compared, also a new one, unless it describes the member's machine or its listeners.
+//! compared, also a new one, unless its marks or its section say that it describes the member's machine or its listeners.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use settings::KeyDescription;
+use settings::{KeyDescription, Mark};
 
-use super::{Configuration, Keyed as _, common};
+use super::{Configuration, Keyed as _, common, section_of};
 
 /// Sections that each member may set for itself.
-const OWN_SECTIONS: [&str; 6] = ["admin.", "audit.", "backup.", "bootstrap.", "console.", "tls."];
-
-/// Parts of the names of other such keys.
-const OWN_KEYS: &[&str] = &[
-    // Listeners, and the member's names.
-    "_listen",
-    "connections",
-    ".tls_client_optional",
-    ".tls_mode",
-    ".tls_on_plain_port",
-    ".tls_required",
-    "etcd.tokens",
-    "eureka.peers",
-    "registry.login_optional",
-    "zookeeper.kerberos_principal",
-    "zookeeper.read_only_mode",
-    // The machine's cores, disk and network.
-    "threads",
-    "_per_second",
-    "_log_bytes",
-    "limits.reserve_segments",
-    "limits.scrub_interval",
-    "limits.segment_bytes",
-    // Keys that count only at the beginning.
-    "first_revision",
-    ".first_release",
-    ".awaits_import",
-];
-
-/// The ends of the keys that name files with the passwords of clients.
-const PASSWORD_FILES: [&str; 3] = [".password_file", ".sasl_users", ".digest_users"];
-
-/// The end of a key whose value is the hash of a password.
-const PASSWORD_HASH: &str = ".super_digest";
+const OWN_SECTIONS: [&str; 6] = ["admin", "audit", "backup", "bootstrap", "console", "tls"];
 
 fn must_be_equal(key: &KeyDescription) -> bool {
-    !key.names_file()
-        && !OWN_SECTIONS.iter().any(|section| key.name.starts_with(section))
-        && !OWN_KEYS.iter().any(|part| key.name.contains(part))
+    let is_local = key.has(Mark::Local) || key.has(Mark::Listen) || key.names_file();
+    !is_local && !OWN_SECTIONS.contains(&section_of(key.name))
 }
 
 impl Configuration {
     /// The value of a key, unless it is the hash of a password, or a URL with a user.
     fn show_without_secret(&self, name: &str) -> String {
         let value = self.show(name);
-        let is_secret =
-            (name.ends_with(PASSWORD_HASH) && self.states(name)) || (value.contains("://") && value.contains('@'));
+        let is_hash = self.states(name) && Configuration::is_marked(name, Mark::PasswordHash);
+        let is_secret = is_hash || (value.contains("://") && value.contains('@'));
         if is_secret { "(hidden)".to_owned() } else { value }
     }
 
     /// The order of the lines and the comments of a file do not count. An unreadable file has a problem of its own.
     fn passwords_of(&self, name: &str) -> Option<String> {
-        if name.ends_with(PASSWORD_HASH) {
+        if Configuration::is_marked(name, Mark::PasswordHash) {
             return Some(self.show(name));
         }
-        PASSWORD_FILES.iter().find(|end| name.ends_with(**end))?;
+        if !Configuration::is_marked(name, Mark::Passwords) {
+            return None;
+        }
+
         let text = settings::text::read(&self.base.join(self.show(name))).ok()?;
         let lines: BTreeSet<&str> =
             text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#')).collect();
@@ -108,9 +77,12 @@ mod tests {
         for key in Configuration::keys().iter().filter(|key| key.help.contains("he same on all members")) {
             assert!(must_be_equal(key) || key.name == "kafka.first_release", "{}", key.name);
         }
-        for part in OWN_KEYS {
-            assert!(Configuration::keys().iter().any(|key| key.name.contains(part)), "no key has {part}");
-        }
+    }
+
+    #[test]
+    fn the_connections_of_the_leader_are_compared_but_not_those_of_a_listener() {
+        let keys = [("sentinel.server_connections", "100"), ("sentinel.connections", "100")];
+        assert_eq!(Vec::from_iter(with(&keys).shared().into_keys()), ["sentinel.server_connections"]);
     }
 
     #[test]

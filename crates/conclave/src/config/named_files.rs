@@ -110,7 +110,7 @@ mod tests {
     fn every_key_whose_text_begins_with_a_file_is_known_to_name_one() {
         for key in Configuration::keys().iter().filter(|key| key.allowed == "text") {
             let is_file = key.help.split([' ', '.', ',']).take(3).any(|word| word.eq_ignore_ascii_case("file"));
-            assert!(key.names_file() || !is_file, "{}: add its ending to `KeyDescription::names_file`", key.name);
+            assert!(key.names_file() || !is_file, "{}: declare it with the mark `File`", key.name);
         }
     }
 

@@ -134,7 +134,7 @@ fn sections(new: &MemberLine, like: &Configuration, is_twin: bool) -> String {
     let mut values = common(like);
     let mut taken = taken_ports(new, like, &values);
     for (key, value) in &mut values {
-        if key.ends_with("listen") {
+        if Configuration::is_listen_key(key) {
             *value = moved(key, value, new, like, &mut taken);
         } else if is_own_file(key) && host_part(&new.peer) != host_part(&like.own().addresses[PEER]) {
             // The certificate of the other member is for another host.
@@ -197,7 +197,7 @@ fn taken_ports(new: &MemberLine, like: &Configuration, values: &BTreeMap<String,
     };
     let listed: Vec<String> = ports().flat_map(first).map(|(_, address)| address).collect();
     let bound: Vec<String> = ports().flat_map(|port| like.bindings(port)).map(|binding| binding.address).collect();
-    let further = values.iter().filter(|(key, _)| key.ends_with("listen")).map(|(_, value)| value);
+    let further = values.iter().filter(|(key, _)| Configuration::is_listen_key(key)).map(|(_, value)| value);
     let all = listed.iter().chain(&bound).chain(like.listen.values()).chain(further).chain([&new.peer]);
     all.flat_map(|list| addresses(list)).map(|address| address.port).collect()
 }

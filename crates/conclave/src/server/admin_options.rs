@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use frontend::FrontEnd;
+use settings::Mark;
 
 use super::deferred_start;
 use super::open_files::OpenFiles;
@@ -58,8 +59,8 @@ pub(super) fn admin_options(
 
 fn certificate_files(configuration: &Configuration) -> Vec<admin::CertificateFile> {
     let file = |(key, file): (String, String)| {
-        let has_authorities = key.ends_with("_authorities");
-        let is_certificate = has_authorities || key.ends_with("tls_certificate") || key == "tls.certificate";
+        let has_authorities = Configuration::is_marked(&key, Mark::Authorities);
+        let is_certificate = has_authorities || Configuration::is_marked(&key, Mark::Certificate);
         is_certificate.then(|| admin::CertificateFile { key, path: configuration.base.join(file), has_authorities })
     };
     config::common(configuration).into_iter().filter_map(file).collect()

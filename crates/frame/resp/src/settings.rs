@@ -57,12 +57,13 @@ impl PortSettings {
 #[macro_export]
 macro_rules! port_keys {
     ($section:literal, $field:ident) => {{
-        use $crate::keys::{KIB, Kind, MIB, Presence, key, seconds};
+        use $crate::keys::{KIB, Kind, MIB, Mark, Presence, key, marked_key, seconds};
         &[
-            key(
+            marked_key(
                 concat!($section, ".password_file"),
                 Kind::OptionalText(|section| &mut section.$field.password_file),
                 Presence::Default,
+                &[Mark::Passwords],
                 "File with the passwords for `AUTH`, one on each line. Reloaded when it changes. Without it, clients need none. Redis: `requirepass`.",
             ),
             key(
@@ -71,22 +72,25 @@ macro_rules! port_keys {
                 Presence::Default,
                 "User name that clients send with the password. Without it, the user is `default`.",
             ),
-            key(
+            marked_key(
                 concat!($section, ".receive_timeout"),
                 Kind::Time(|section| &mut section.$field.receive_timeout, seconds(1), seconds(3600)),
                 Presence::Default,
+                &[Mark::Tuning],
                 "Time for a client to send the rest of a command, or to read a reply. Beyond it the connection is closed.",
             ),
-            key(
+            marked_key(
                 concat!($section, ".subscriptions"),
                 Kind::Count(|section| &mut section.$field.subscriptions, 1, 1_000_000),
                 Presence::Default,
+                &[Mark::Tuning],
                 "Maximum number of channels and patterns of one connection.",
             ),
-            key(
+            marked_key(
                 concat!($section, ".pattern_bytes"),
                 Kind::Bytes(|section| &mut section.$field.pattern_bytes, KIB, 16 * MIB),
                 Presence::Default,
+                &[Mark::Tuning],
                 "Maximum size of all different patterns of `PSUBSCRIBE` on one member.",
             ),
             key(

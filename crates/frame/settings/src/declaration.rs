@@ -4,7 +4,7 @@
 ///
 /// The fields of the first block have no key. The head of the second names the table, the section, the type of the whole section,
 /// and the path from there to this structure. Each of its fields has a type, a default and a [`Kind`](crate::Kind).
-/// `as` names a key that differs from its field. The test below shows all forms.
+/// `as` names a key that differs from its field. Any [`Mark`](crate::Mark)s follow in brackets. The test below shows all forms.
 #[macro_export]
 macro_rules! section {
     (
@@ -12,7 +12,7 @@ macro_rules! section {
         $visibility:vis struct $name:ident { $($(#[$about:meta])* $plain:ident: $plain_type:ty = $initial:expr;)* }
         $table_visibility:vis const $table:ident: $section:literal in $whole:ident $path:tt {$(
             $(#[doc = $help:literal])+
-            $field:ident $(as $key:literal)?: $type:ty = $default:expr => $kind:ident $(($($range:expr),+))?;
+            $field:ident $(as $key:literal)?: $type:ty = $default:expr => $kind:ident $(($($range:expr),+))? $([$($mark:ident),+])?;
         )+}
     ) => {
         $(#[$attribute])*
@@ -28,10 +28,11 @@ macro_rules! section {
         }
 
         $table_visibility const $table: &[$crate::SettingKey<$whole>] = &[$(
-            $crate::key(
+            $crate::marked_key(
                 $crate::section!(@name $section $field $($key)?),
                 $crate::Kind::$kind($crate::section!(@field $whole $path $field) $($(, $range)+)?),
                 $crate::Presence::Default,
+                &[$($($crate::Mark::$mark),+)?],
                 concat!($($help),+).trim_ascii_start(),
             )
         ),+];
@@ -42,14 +43,18 @@ macro_rules! section {
 }
 
 /// A table of keys whose fields are declared elsewhere. Each has its name, the path of its field, and its [`Kind`](crate::Kind).
-/// A [`Presence`](crate::Presence) other than the default may follow.
+/// [`Mark`](crate::Mark)s in brackets, and a [`Presence`](crate::Presence) other than the default, may follow.
 #[macro_export]
 macro_rules! keys {
-    ($($(#[doc = $help:literal])+ $name:literal: $($step:ident).+ => $kind:ident $(($($range:expr),+))? $(, $presence:ident)?;)+) => {
-        &[$($crate::key(
+    ($(
+        $(#[doc = $help:literal])+
+        $name:literal: $($step:ident).+ => $kind:ident $(($($range:expr),+))? $([$($mark:ident),+])? $(, $presence:ident)?;
+    )+) => {
+        &[$($crate::marked_key(
             $name,
             $crate::Kind::$kind(|whole| &mut whole.$($step).+ $($(, $range)+)?),
             [$($crate::Presence::$presence,)? $crate::Presence::Default][0],
+            &[$($($crate::Mark::$mark),+)?],
             concat!($($help),+).trim_ascii_start(),
         )),+]
     };
@@ -57,7 +62,7 @@ macro_rules! keys {
 
 #[cfg(test)]
 mod tests {
-    use crate::{KIB, Keys, Presence, Section, SettingKey};
+    use crate::{KIB, Keys, Mark, Presence, Section, SettingKey};
 
     crate::section! {
         #[derive(Clone)]
@@ -77,7 +82,7 @@ mod tests {
         struct Cache {}
         const CACHE: "x" in Settings[cache] {
             /// Size.
-            bytes as "cache_bytes": usize = 2048 => Bytes(KIB, 4 * KIB);
+            bytes as "cache_bytes": usize = 2048 => Bytes(KIB, 4 * KIB) [Tuning, Local];
         }
     }
 
@@ -85,7 +90,7 @@ mod tests {
 
     const NAME: &[SettingKey<Settings>] = crate::keys! {
         /// Name.
-        "x.name": name => Text, Own;
+        "x.name": name => Text [File], Own;
     };
     const KEYS: Keys<Settings> = &[OWN, CACHE, NAME];
 
@@ -99,6 +104,8 @@ mod tests {
             ("x.name", "Name.", Presence::Own),
         ];
         assert_eq!(keys, expected);
+        let marks: Vec<_> = section.keys().iter().map(|key| key.marks.to_vec()).collect();
+        assert_eq!(marks, [vec![], vec![Mark::Tuning, Mark::Local], vec![Mark::File]]);
         assert_eq!([section.show("x.tries"), section.show("x.cache_bytes")], ["3", "2KiB"]);
         for (key, value) in [("x.tries", "7"), ("x.cache_bytes", "4KiB"), ("x.name", "a")] {
             section.read(key, value).unwrap();

@@ -1,4 +1,4 @@
-//! One key of the configuration, and tables of them. Knows values and the structure they fill, no file.
+//! One key of the configuration with its properties, and tables of keys.
 
 use std::time::Duration;
 
@@ -12,6 +12,8 @@ pub struct SettingKey<T: 'static> {
     pub kind: Kind<T>,
     /// Whether it must be stated.
     pub presence: Presence,
+    /// Its further properties.
+    pub marks: &'static [Mark],
     /// What it means, in a sentence or two.
     pub help: &'static str,
 }
@@ -25,6 +27,7 @@ impl<T> SettingKey<T> {
             allowed: self.kind.allowed(),
             quoted: self.kind.quoted(),
             presence: self.presence,
+            marks: self.marks,
             help: self.help,
         }
     }
@@ -45,12 +48,55 @@ pub enum Presence {
     Default,
 }
 
+/// A property that a key declares. The program reads these, so that nothing follows from the spelling of a key's name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Mark {
+    /// A number that no guide, package or translator names. The manual has only its name, and `conclave config keys` the rest.
+    Tuning,
+    /// Each protocol has such a key, so the manual has one row for all of them.
+    EveryProtocol {
+        /// The name of that row, as in `PROTOCOL.tls_key`.
+        name: &'static str,
+        /// Its help, without the notes of a protocol.
+        help: &'static str,
+    },
+    /// Members may differ in it without a warning: it describes the machine or a listener, or counts only at the first start.
+    Local,
+    /// The value has addresses on which the member listens. It implies [`Mark::Local`].
+    Listen,
+    /// The value is the hash of a password. Members compare it, but do not show it.
+    PasswordHash,
+    /// The value names a file that the member reads. The next four imply it.
+    File,
+    /// The file has the passwords of clients. Members compare its lines.
+    Passwords,
+    /// The file has the member's certificate.
+    Certificate,
+    /// The file has the private key of that certificate.
+    PrivateKey,
+    /// The file has certificates of CAs.
+    Authorities,
+    /// The file is for TLS on one of the member's ports, and not for its connections to other servers.
+    PortTls,
+}
+
 /// Tables of keys, one after another.
 pub type Keys<T> = &'static [&'static [SettingKey<T>]];
 
 /// A line of such a table.
 pub const fn key<T>(name: &'static str, kind: Kind<T>, presence: Presence, help: &'static str) -> SettingKey<T> {
-    SettingKey { name, kind, presence, help }
+    marked_key(name, kind, presence, &[], help)
+}
+
+/// The same for a key with further properties.
+pub const fn marked_key<T>(
+    name: &'static str,
+    kind: Kind<T>,
+    presence: Presence,
+    marks: &'static [Mark],
+    help: &'static str,
+) -> SettingKey<T> {
+    SettingKey { name, kind, presence, marks, help }
 }
 
 /// A span of time, for the ends of a range.

@@ -4,7 +4,7 @@
 //! | module | what it holds |
 //! |---|---|
 //! | [`kind`] | the kinds of values: how each is read, shown and bounded |
-//! | [`key`] | one key, and tables of them |
+//! | [`key`] | one key with its properties, and tables of keys |
 //! | [`section!`], [`keys!`] | the declaration of keys, with their fields and defaults |
 //! | [`memory`] | keys whose defaults follow from the memory of a member |
 //! | [`mod@section`], [`values`] | the settings of one protocol, for a program that does not know their type |
@@ -26,7 +26,7 @@ pub mod translation;
 pub mod users;
 pub mod values;
 
-pub use key::{GIB, KIB, Keys, MIB, Presence, SettingKey, key, milliseconds, seconds};
+pub use key::{GIB, KIB, Keys, MIB, Mark, Presence, SettingKey, key, marked_key, milliseconds, seconds};
 pub use kind::{Addresses, Kind, Number, check_address};
 pub use memory::{LEAST_MEMORY_BYTES, MemoryKey};
 pub use section::{KeyDescription, Section};

@@ -5,7 +5,7 @@ use std::any::Any;
 use std::fmt::{self, Debug, Formatter};
 use std::ops::Deref;
 
-use crate::{Keys, Presence, SettingKey, Values};
+use crate::{Keys, Mark, Presence, SettingKey, Values};
 
 /// One key for people and for files, without its value.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -18,22 +18,29 @@ pub struct KeyDescription {
     pub quoted: bool,
     /// Whether it must be stated.
     pub presence: Presence,
+    /// Its further properties.
+    pub marks: &'static [Mark],
     /// What it means.
     pub help: &'static str,
 }
 
 impl KeyDescription {
-    /// Whether its value is the name of a file that the member reads. Such keys end alike in all sections.
+    /// Whether it declares this property.
+    #[must_use]
+    pub fn has(&self, mark: Mark) -> bool {
+        self.marks.contains(&mark)
+    }
+
+    /// Whether its value is the name of a file that the member reads.
     #[must_use]
     pub fn names_file(&self) -> bool {
-        let endings = ["_authorities", "sasl_users", "scram_users", "digest_users", "_file"];
-        self.names_own_file() || endings.iter().any(|ending| self.name.ends_with(ending))
+        self.names_own_file() || self.has(Mark::File) || self.has(Mark::Passwords) || self.has(Mark::Authorities)
     }
 
     /// Whether that file belongs to one member: its certificate or its private key.
     #[must_use]
     pub fn names_own_file(&self) -> bool {
-        ["tls_certificate", "tls_key", "tls.certificate", "tls.key"].iter().any(|ending| self.name.ends_with(ending))
+        self.has(Mark::Certificate) || self.has(Mark::PrivateKey)
     }
 }
 

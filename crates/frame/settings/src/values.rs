@@ -17,7 +17,7 @@ pub trait Values: Any + Send + Sync {
         Vec::new()
     }
 
-    /// Files that stand within a longer value, each with its key. Keys whose whole value is a file are known by their names.
+    /// Files that stand within a longer value, each with its key. A key whose whole value is a file has a [`Mark`](crate::Mark).
     fn files_in_values(&self) -> Vec<(&'static str, String)> {
         Vec::new()
     }

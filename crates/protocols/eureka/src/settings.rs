@@ -28,22 +28,22 @@ settings::section! {
         /// User for Basic authentication. Without it, clients need no password. Spring: `spring.security.user.name`.
         user: Option<String> = None => OptionalText;
         /// File with the passwords of `eureka.user`, one on each line. Reloaded when it changes.
-        password_file: Option<String> = None => OptionalText;
+        password_file: Option<String> = None => OptionalText [Passwords];
         /// Further path below which all calls are served, such as `/registry`. Spring: `server.servlet.context-path`.
         context_path: Option<String> = None => OptionalText;
         /// Time for a client to begin its first request, and to send the body of a request.
-        receive_timeout: Duration = seconds(30) => Time(seconds(1), seconds(3600));
+        receive_timeout: Duration = seconds(30) => Time(seconds(1), seconds(3600)) [Tuning];
         /// Time without a request after which a connection is closed. Keep it above the clients' renewal interval.
-        idle_timeout: Duration = seconds(120) => Time(seconds(1), seconds(3600));
+        idle_timeout: Duration = seconds(120) => Time(seconds(1), seconds(3600)) [Tuning];
         /// Number of threads that serve connections. One needs the least CPU time.
         /// Raise it if that thread is always busy, as with many TLS handshakes.
-        threads: usize = 1 => Count(1, 1024);
+        threads: usize = 1 => Count(1, 1024) [Tuning, Local];
         /// Maximum number of connections that stay open between requests. Further ones close after their answer.
-        kept_connections: usize = 2048 => Count(0, 10_000_000);
+        kept_connections: usize = 2048 => Count(0, 10_000_000) [Tuning, Local];
         /// Time after which a connection with an unread answer is closed, if other connections wait for memory.
-        unread_timeout: Duration = seconds(10) => Time(seconds(1), seconds(3600));
+        unread_timeout: Duration = seconds(10) => Time(seconds(1), seconds(3600)) [Tuning];
         /// Time for which a write or a renewal waits for an election. Beyond it the client gets 503 and tries its next URL.
-        leader_timeout: Duration = seconds(2) => Time(milliseconds(1), seconds(60));
+        leader_timeout: Duration = seconds(2) => Time(milliseconds(1), seconds(60)) [Tuning];
         /// ID of the Nacos namespace whose services are Eureka's applications. Use the same value on all members.
         namespace: String = "public".to_owned() => Text;
         /// Nacos group of these services. Use the same value on all members.
@@ -51,11 +51,11 @@ settings::section! {
         /// Longest time for which expired instances stay listed while at least 15 % of all are silent. 0s turns this self-preservation off.
         hold_time: Duration = seconds(900) => Time(seconds(0), seconds(86_400));
         /// Maximum number of applications. The Nacos services of all namespaces count too.
-        applications: u64 = 200_000 => Count(1, 100_000_000);
+        applications: u64 = 200_000 => Count(1, 100_000_000) [Tuning];
         /// Maximum number of instances of one application.
-        instances_per_application: u64 = 10_000 => Count(1, 1_000_000);
+        instances_per_application: u64 = 10_000 => Count(1, 1_000_000) [Tuning];
         /// Maximum size of the metadata of an instance, keys and values together.
-        metadata_bytes: usize = 32 << 10 => Bytes(KIB, 128 * KIB);
+        metadata_bytes: usize = 32 << 10 => Bytes(KIB, 128 * KIB) [Tuning];
     }
 }
 
@@ -114,7 +114,7 @@ const LISTENER_KEYS: &[SettingKey<Settings>] = frontend::listener_keys!("eureka"
 
 const BODY_KEYS: &[SettingKey<Settings>] = settings::keys! {
     /// Maximum number of keys in the metadata of an instance.
-    "eureka.metadata_entries": body.metadata_entries => Count(1, 100_000);
+    "eureka.metadata_entries": body.metadata_entries => Count(1, 100_000) [Tuning];
     /// Maximum depth of the XML or JSON of a registration.
-    "eureka.body_depth": body.depth => Count(8, 64);
+    "eureka.body_depth": body.depth => Count(8, 64) [Tuning];
 };

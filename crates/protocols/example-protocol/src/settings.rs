@@ -14,7 +14,7 @@ settings::section! {
         /// Time for a client to send the rest of a line, or to read an answer.
         receive_timeout: Duration = seconds(30) => Time(seconds(1), seconds(3600));
         /// File with the password of the user `default`.
-        password_file: Option<String> = None => OptionalText;
+        password_file: Option<String> = None => OptionalText [Passwords];
         /// Maximum number of watches of one connection.
         watches: usize = 1000 => Count(1, 1_000_000);
     }

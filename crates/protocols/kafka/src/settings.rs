@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use frontend::ListenerSettings;
-use settings::{GIB, KIB, Keys, Kind, MIB, Presence, SettingKey, key, milliseconds, seconds};
+use settings::{GIB, KIB, Keys, Kind, MIB, Mark, Presence, SettingKey, key, marked_key, milliseconds, seconds};
 
 use crate::auth::sasl::MECHANISM_NAMES;
 use crate::releases::RELEASES;
@@ -29,9 +29,9 @@ settings::section! {
         first_controller_id: u32 = 3000 => Count(0, 1_000_000_000);
         /// Maximum size of a broker's changes of in-sync sets, if above `kafka.max_request_bytes`.
         /// A partition with three replicas takes 54 bytes.
-        alter_partition_bytes: usize = 16 << 20 => Bytes(64 * KIB, GIB);
+        alter_partition_bytes: usize = 16 << 20 => Bytes(64 * KIB, GIB) [Tuning];
         /// Time in which a client must finish a request that it has begun, or read an answer. After it the connection is closed.
-        receive_timeout: Duration = seconds(30) => Time(milliseconds(100), seconds(3600));
+        receive_timeout: Duration = seconds(30) => Time(milliseconds(100), seconds(3600)) [Tuning];
         /// Size of the metadata log after which its older half is dropped. Brokers that need it get a snapshot.
         log_bytes: usize = 64 << 20 => Bytes(64 * KIB, GIB);
         /// Interval at which preferred leaders and unclean elections are checked (`leader.imbalance.check.interval.seconds`).
@@ -46,18 +46,18 @@ settings::section! {
         fast_fencing: bool = true => Flag;
         /// Interval at which the active controller asks the brokers for the offsets of in-sync replicas, to report stalled ones.
         /// 0ms means never.
-        replica_check_interval: Duration = seconds(2) => Time(seconds(0), seconds(86_400));
+        replica_check_interval: Duration = seconds(2) => Time(seconds(0), seconds(86_400)) [Tuning];
         /// Rules that map the subject of a client certificate to a user (`ssl.principal.mapping.rules`).
         /// Without them, the user is the subject.
         tls_principal_rules: Option<String> = None => OptionalText;
         /// File with a line `user:password` for each SASL user.
         /// With it, brokers and tools must authenticate by PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512.
-        sasl_users: Option<String> = None => OptionalText;
+        sasl_users: Option<String> = None => OptionalText [Passwords];
         /// SASL mechanisms by which brokers and tools must authenticate (`sasl.enabled.mechanisms`).
         /// With none, `kafka.sasl_users` enables all.
         sasl_mechanisms: BTreeSet<String> = BTreeSet::new() => Words(&MECHANISM_NAMES);
         /// File with a line `user:password` for each SCRAM user of a new cluster (`kafka-storage format --add-scram`).
-        first_scram_users: Option<String> = None => OptionalText;
+        first_scram_users: Option<String> = None => OptionalText [File];
     }
 }
 
@@ -72,13 +72,13 @@ settings::section! {
         /// Name of a listener of the brokers, such as `PLAINTEXT`. The active controller asks there for the sizes of replicas and disks.
         listener as "broker_listener": Option<String> = None => OptionalText;
         /// File with the CA certificates of that listener. Required if it uses `SSL` or `SASL_SSL`.
-        tls_authorities as "broker_tls_authorities": Option<String> = None => OptionalText;
+        tls_authorities as "broker_tls_authorities": Option<String> = None => OptionalText [Authorities];
         /// File with the member's client certificate for that listener, if the brokers have `ssl.client.auth=required`.
-        tls_certificate as "broker_tls_certificate": Option<String> = None => OptionalText;
+        tls_certificate as "broker_tls_certificate": Option<String> = None => OptionalText [Certificate];
         /// File with the private key of `kafka.broker_tls_certificate`.
-        tls_key as "broker_tls_key": Option<String> = None => OptionalText;
+        tls_key as "broker_tls_key": Option<String> = None => OptionalText [PrivateKey];
         /// File with one line `user:password` for that listener, if it uses SASL. The user needs `Describe` on the cluster.
-        sasl_user_file as "broker_sasl_user_file": Option<String> = None => OptionalText;
+        sasl_user_file as "broker_sasl_user_file": Option<String> = None => OptionalText [File];
     }
 }
 
@@ -130,7 +130,7 @@ settings::section! {
         // Registrations pass the quota.
         /// Maximum size of all registrations of brokers. Each takes about 300 bytes. Beyond it, new brokers are refused.
         /// The same on all members.
-        registration_bytes: Option<usize> = None => OptionalBytes(64 * KIB, GIB, "no limit");
+        registration_bytes: Option<usize> = None => OptionalBytes(64 * KIB, GIB, "no limit") [Tuning];
         /// Give partitions back to their preferred leaders (`auto.leader.rebalance.enable`). The same on all members.
         rebalance_leaders: bool = true => Flag;
         /// Elect a replica that may lack records if no other is left (`unclean.leader.election.enable`). The same on all members.
@@ -215,10 +215,11 @@ const LISTENER: &[SettingKey<Settings>] = frontend::listener_keys!("kafka", list
     tls_client_optional: "Kafka: `ssl.client.auth=requested`.",
 });
 
-const FIRST_RELEASE: &[SettingKey<Settings>] = &[key(
+const FIRST_RELEASE: &[SettingKey<Settings>] = &[marked_key(
     "kafka.first_release",
     Kind::Choice(|s| s.rules.first_release, |s, release| s.rules.first_release = release, &RELEASES),
     Presence::Default,
+    &[Mark::Local],
     "Kafka release whose features a new cluster begins with (`kafka-storage format --release-version`). Older brokers are refused. \
      The same on all members.",
 )];

@@ -24,15 +24,15 @@ settings::section! {
     pub(crate) struct ConnectionSettings {}
     const CONNECTION_KEYS: "nacos" in Settings[connection] {
         /// Maximum number of concurrent calls on one gRPC connection. Further calls wait in the client.
-        max_streams as "max_streams_per_connection": u32 = 1024 => Count(2, 1_000_000);
+        max_streams as "max_streams_per_connection": u32 = 1024 => Count(2, 1_000_000) [Tuning];
         /// Maximum size of the unread requests of one gRPC connection. Beyond it, calls with unread responses are cancelled.
-        max_waiting_request_bytes: usize = 16 << 20 => Bytes(2 * MIB, 1024 * MIB);
+        max_waiting_request_bytes: usize = 16 << 20 => Bytes(2 * MIB, 1024 * MIB) [Tuning];
         /// Maximum size of a gRPC client's set-up with its labels, and of the headers of a call.
-        max_setup_bytes: usize = 16 << 10 => Bytes(KIB, MIB);
+        max_setup_bytes: usize = 16 << 10 => Bytes(KIB, MIB) [Tuning];
         /// Time for a client to send its first request, its set-up, or the rest of a request.
-        receive_timeout: Duration = seconds(30) => Time(seconds(1), seconds(3600));
+        receive_timeout: Duration = seconds(30) => Time(seconds(1), seconds(3600)) [Tuning];
         /// Time after which unread responses are cancelled, if other connections wait for memory.
-        unread_timeout: Duration = seconds(10) => Time(seconds(1), seconds(3600));
+        unread_timeout: Duration = seconds(10) => Time(seconds(1), seconds(3600)) [Tuning];
         /// Time of silence after which a gRPC client gets a `ClientDetectionRequest`.
         keepalive_interval: Duration = seconds(20) => Time(seconds(1), seconds(3600));
         /// Time for the answer to that request. Beyond it the connection is closed, and its instances are removed.
@@ -42,11 +42,11 @@ settings::section! {
         /// Maximum number of attempts of one push. Beyond it the connection is closed, so that the client connects again.
         push_attempts: usize = 50 => Count(1, 1_000_000);
         /// Maximum number of unacknowledged pushes on one connection. Further pushes wait.
-        pushes_in_flight: usize = 128 => Count(1, 100_000);
+        pushes_in_flight: usize = 128 => Count(1, 100_000) [Tuning];
         /// Maximum number of waiting pushes on one connection. Beyond it the connection is closed.
-        waiting_pushes: usize = 200_000 => Count(1, 100_000_000);
+        waiting_pushes: usize = 200_000 => Count(1, 100_000_000) [Tuning];
         /// Pause between two rounds in which a member with too many gRPC clients asks some to move. 0s turns this off.
-        balance_interval: Duration = seconds(10) => Time(seconds(0), seconds(3600));
+        balance_interval: Duration = seconds(10) => Time(seconds(0), seconds(3600)) [Tuning];
     }
 }
 

@@ -16,13 +16,13 @@ settings::section! {
     }
     const OWN_KEYS: "rocketmq" in RocketMqSettings[] {
         /// Time for a client to send the rest of a request, or to read an answer. Beyond it the connection is closed.
-        receive_timeout: Duration = seconds(30) => Time(seconds(1), seconds(3600));
+        receive_timeout: Duration = seconds(30) => Time(seconds(1), seconds(3600)) [Tuning];
         /// Memory for the encoded routes of topics. Further routes are encoded for each request.
-        route_cache_bytes: usize = 32 << 20 => Bytes(KIB, 1024 * MIB);
+        route_cache_bytes: usize = 32 << 20 => Bytes(KIB, 1024 * MIB) [Tuning];
         /// Time without a request after which a connection is closed (`serverChannelMaxIdleTimeSeconds`).
         idle_timeout: Duration = seconds(120) => Time(seconds(1), seconds(86_400));
         /// Time that a broker stays in routes while it has no connection to any member and does not answer.
-        disconnect_timeout: Duration = seconds(2) => Time(seconds(1), seconds(110));
+        disconnect_timeout: Duration = seconds(2) => Time(seconds(1), seconds(110)) [Tuning];
         /// Routes tell the order of queues (`orderMessageEnable`).
         order_messages: bool = false => Flag;
         /// The answer to a registration tells the order of queues (`returnOrderTopicConfigToBroker`).
@@ -66,9 +66,9 @@ pub(crate) const KEYS: Keys<RocketMqSettings> = &[LISTENER_KEYS, LIMIT_KEYS, OWN
 
 const LIMIT_KEYS: &[SettingKey<RocketMqSettings>] = settings::keys! {
     /// Maximum number of brokers in routes, and of broker sets of the controller.
-    "rocketmq.brokers": limits.brokers => Count(1, 1_000_000);
+    "rocketmq.brokers": limits.brokers => Count(1, 1_000_000) [Tuning];
     /// Maximum number of topics, counted once for each broker set. Further topics get no route.
-    "rocketmq.topics": limits.topics => Count(1, 100_000_000);
+    "rocketmq.topics": limits.topics => Count(1, 100_000_000) [Tuning];
     /// Maximum size of all topics and static topics. Further topics get no route.
-    "rocketmq.route_bytes": limits.route_bytes => Bytes(64 * KIB, 65_536 * MIB);
+    "rocketmq.route_bytes": limits.route_bytes => Bytes(64 * KIB, 65_536 * MIB) [Tuning];
 };

@@ -25,11 +25,11 @@ settings::section! {
     }
     const OWN_KEYS: "sentinel" in Settings[] {
         /// Maximum number of replicas of one set. Further replicas are not monitored.
-        replicas: usize = 32 => Count(1, 256);
+        replicas: usize = 32 => Count(1, 256) [Tuning];
         /// Name of the reserved set whose master is the leader's `redis` address. Lock libraries find a live member by it.
         lock_set: String = "conclave".to_owned() => Text;
         /// Time that a read waits for the leader's confirmation. Beyond it the member answers from its last state.
-        read_timeout: Duration = milliseconds(500) => Time(milliseconds(10), seconds(3600));
+        read_timeout: Duration = milliseconds(500) => Time(milliseconds(10), seconds(3600)) [Tuning];
         /// `down-after-milliseconds` of a new set: the time after which a silent server is down. Redis's default is 30 s.
         down_after: Duration = seconds(5) => Time(milliseconds(100), seconds(86_400));
         /// Replace a master whose port refuses connections at once, if a replica is in step.
@@ -38,7 +38,7 @@ settings::section! {
         /// Time that a planned failover waits for a replica to catch up, while writes are paused. Beyond it the master stays.
         catch_up_timeout: Duration = seconds(5) => Time(milliseconds(100), seconds(3600));
         /// Time after which a replica that is down leaves its set.
-        forget_after: Duration = seconds(3600) => Time(seconds(1), seconds(365 * 86_400));
+        forget_after: Duration = seconds(3600) => Time(seconds(1), seconds(365 * 86_400)) [Tuning];
     }
 }
 

@@ -12,7 +12,7 @@ settings::section! {
         /// Maximum number of replicas of all groups. A spec that needs more is refused, and the last good one stays in force.
         replicas: usize = 2_000_000 => Count(1, 100_000_000);
         /// Maximum number of workers of all groups. Further workers are ignored.
-        workers: usize = 20_000 => Count(1, 1_000_000);
+        workers: usize = 20_000 => Count(1, 1_000_000) [Tuning];
     }
 }
 

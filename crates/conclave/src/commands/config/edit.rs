@@ -145,7 +145,7 @@ pub(super) fn hand_to(text: &str, from: &Member, to: &Member) -> anyhow::Result<
     };
     for (section, table) in &document {
         for (key, value) in table.get_ref().as_table().into_iter().flatten() {
-            let listens = section.get_ref() == "listen" || key.get_ref().ends_with("listen");
+            let listens = Configuration::is_listen_key(&format!("{}.{}", section.get_ref(), key.get_ref()));
             if listens && let Some(list) = value.get_ref().as_str() {
                 let list: Vec<String> = list.split(',').map(moved).collect();
                 edits.push((value.span(), toml::Value::String(list.join(",")).to_string()));

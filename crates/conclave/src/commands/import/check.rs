@@ -81,8 +81,8 @@ fn compare(name: &str, text: &str, configuration: &Configuration, survey: &mut S
     let row_bytes = node::Quota::of(&configuration.limits).row_bytes;
     let data = survey.data_bytes.saturating_add(survey.rows.saturating_mul(row_bytes));
     let reason = format!("the data take about {data} bytes");
-    survey.load(HARD_QUOTA, data, &reason);
-    survey.load(&format!("{name}.quota_bytes"), data, &reason);
+    survey.load_bytes(HARD_QUOTA, data, &reason);
+    survey.load_bytes(&format!("{name}.quota_bytes"), data, &reason);
     let connections = survey.connections;
     let reason = format!("a member can get {connections} connections");
     survey.load(&format!("{name}.connections"), connections, &reason);
@@ -103,7 +103,7 @@ fn compare(name: &str, text: &str, configuration: &Configuration, survey: &mut S
         }
     }
     let changed = with_lines(text, &configuration.member, &lines);
-    add_request_limits(changed.as_ref().unwrap_or(configuration), survey, &mut lines);
+    add_request_limits(name, changed.as_ref().unwrap_or(configuration), survey, &mut lines);
     if !survey.problems.is_empty()
         && let Err(error) = add_memory(text, &configuration.member, &survey.needs, &mut lines)
     {
@@ -113,9 +113,15 @@ fn compare(name: &str, text: &str, configuration: &Configuration, survey: &mut S
 }
 
 /// Raises the limits that the largest request passes, if they do not follow from the protocol's key.
-fn add_request_limits(configuration: &Configuration, survey: &mut Survey, lines: &mut BTreeMap<String, String>) {
+fn add_request_limits(
+    name: &str,
+    configuration: &Configuration,
+    survey: &mut Survey,
+    lines: &mut BTreeMap<String, String>,
+) {
     let limits = &configuration.limits;
-    let largest = survey.needs.iter().rfind(|need| need.key.ends_with(".max_request_bytes"));
+    let request_key = format!("{name}.max_request_bytes");
+    let largest = survey.needs.iter().rfind(|need| need.key == request_key);
     let Some(Need { least: Some(least), value, reason, .. }) = largest else { return };
     if *least <= limits.request_bytes as u64 {
         return;
@@ -218,7 +224,11 @@ mod tests {
     fn a_large_request_gets_the_lines_of_all_its_limits() {
         let survey = || {
             let mut survey = Survey::default();
-            survey.load(&format!("{}.max_request_bytes", protocols::FRONT_ENDS[0].name), 10 * MIB, "a large value");
+            survey.load_bytes(
+                &format!("{}.max_request_bytes", protocols::FRONT_ENDS[0].name),
+                10 * MIB,
+                "a large value",
+            );
             survey
         };
         let (lines, _) = check(survey(), &BTreeMap::new());

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use admin::time_format;
 use frontend::TlsFiles;
+use settings::Mark;
 use tls::{Acceptor, ValidityPeriod, WARNING_SECONDS};
 
 use super::finding::{Check, Finding, Severity};
@@ -23,12 +24,14 @@ fn check_files(configuration: &Configuration, now: u64) -> Vec<Finding> {
     let stated = common(configuration);
     let mut findings = Vec::new();
     for (key, file) in &stated {
-        let Some((section, name)) = key.split_once('.') else { continue };
+        let Some((section, _)) = key.split_once('.') else { continue };
         // The keys of `[tls]` are those of a listener, without their prefix.
         let prefix = if section == "tls" { "" } else { "tls_" };
-        let Some(name) = name.strip_prefix(prefix) else { continue };
-        let is_authority = name.ends_with("authorities");
-        if !is_authority && name != "certificate" {
+        let is_of_port = section == "tls" || Configuration::is_marked(key, Mark::PortTls);
+        let is_authority = Configuration::is_marked(key, Mark::Authorities);
+        let is_certificate = Configuration::is_marked(key, Mark::Certificate);
+        let has_dates = is_authority || is_certificate;
+        if !is_of_port || !has_dates {
             continue;
         }
 
@@ -49,7 +52,7 @@ fn check_files(configuration: &Configuration, now: u64) -> Vec<Finding> {
             findings.extend(dates.iter().filter_map(|dates| judge(&place, dates, now)).min());
         }
 
-        if name == "certificate" && section != "peers" {
+        if is_certificate && section != "peers" {
             let part = |name: &str| stated.get(&format!("{section}.{prefix}{name}")).cloned();
             let key = part("key");
             let client_authorities = part("client_authorities");

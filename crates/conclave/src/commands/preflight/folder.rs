@@ -10,6 +10,7 @@ use node::LOG_FOLDER;
 use rustix::fs::{Access, FlockOperation, access, flock};
 use rustix::io::Errno;
 use rustix::process::geteuid;
+use settings::Mark;
 
 use super::finding::{Check, Finding, Severity};
 use crate::config::{Configuration, unreadable_files};
@@ -19,7 +20,8 @@ pub(super) use crate::server::file_owner::existing;
 pub(super) fn check(configuration: &Configuration) -> Vec<Finding> {
     let backup = configuration.backup_options().and_then(|backup| unwritable(backup.place.path()?, "backup.folder"));
     // The check `certificates` reads the others.
-    let files = unreadable_files(configuration).into_iter().filter(|(key, _)| !key.contains(".tls_"));
+    let files =
+        unreadable_files(configuration).into_iter().filter(|(key, _)| !Configuration::is_marked(key, Mark::PortTls));
     let files = files.map(|(_, problem)| Finding::error(Check::Folder, problem));
     check_data(configuration).into_iter().chain(backup).chain(files).collect()
 }

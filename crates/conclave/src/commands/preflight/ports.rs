@@ -30,8 +30,8 @@ pub(super) fn listens(configuration: &Configuration) -> Vec<ListenAddress> {
     let mut stated: Vec<(String, String)> = usual.map(|Binding { key, address, .. }| (key, address)).collect();
     // Ports with a key in the section of a protocol that this member serves.
     let served = |key: &str| {
-        key.split_once('.').is_some_and(|(protocol, name)| {
-            name.ends_with("listen") && configuration.own().addresses.contains_key(protocol)
+        key.split_once('.').is_some_and(|(protocol, _)| {
+            Configuration::is_listen_key(key) && configuration.own().addresses.contains_key(protocol)
         })
     };
     stated.extend(common(configuration).into_iter().filter(|(key, _)| served(key)));

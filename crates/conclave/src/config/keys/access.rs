@@ -38,19 +38,19 @@ pub(super) const CHOICES: &[SettingKey<Configuration>] = &[
 
 pub(super) const KEYS: &[SettingKey<Configuration>] = settings::keys! {
     /// File with a line `user:password` for each operator of the command line and the console. Reloaded when it changes.
-    "admin.operators_file": accounts.operators => OptionalText;
+    "admin.operators_file": accounts.operators => OptionalText [File];
     /// The same for users with the role `reader`.
-    "admin.readers_file": accounts.readers => OptionalText;
+    "admin.readers_file": accounts.readers => OptionalText [File];
     /// Path of the audit log, with lines of JSON, or `-` for standard output. Without it, the lines go into the member's log.
     "audit.file": audit.file => OptionalText;
     /// Size at which that file replaces the one with the ending `.1`.
     "audit.file_bytes": audit.file_bytes => Bytes(MIB, 1024 * GIB);
     /// Certificate file with its chain (PEM) for each port that names none. Client ports then require TLS, unless their `tls_mode` is set.
-    "tls.certificate": tls.certificate => OptionalText;
+    "tls.certificate": tls.certificate => OptionalText [Certificate];
     /// Private key file (PEM).
-    "tls.key": tls.key => OptionalText;
+    "tls.key": tls.key => OptionalText [PrivateKey];
     /// CA file (PEM) for client certificates, for each protocol that inherits the certificate and names no such file.
-    "tls.client_authorities": tls.client_authorities => OptionalText;
+    "tls.client_authorities": tls.client_authorities => OptionalText [Authorities];
     /// Start although only one of the protocols that share the registry has a login. The other's clients then bypass that login.
-    "registry.login_optional": is_registry_login_optional => Flag;
+    "registry.login_optional": is_registry_login_optional => Flag [Local];
 };

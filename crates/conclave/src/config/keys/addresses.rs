@@ -2,11 +2,21 @@
 
 use std::sync::LazyLock;
 
-use settings::{Kind, Presence, SettingKey, key};
+use settings::{Kind, Mark, Presence, SettingKey, key, marked_key};
 
 use super::{Configuration, Member};
 use crate::config::{ADMIN, PEER, Port};
 use crate::protocols::FRONT_ENDS;
+
+const CLIENT_ADDRESS: &[Mark] = &[Mark::EveryProtocol {
+    name: "members.PROTOCOL",
+    help: "Address for the clients of a protocol, as in `members.etcd`. Without it, this member serves none.",
+}];
+
+const CLIENT_LISTEN: &[Mark] = &[Mark::EveryProtocol {
+    name: "listen.PROTOCOL",
+    help: "Listen address for the clients of a protocol, if it differs from `members.PROTOCOL`.",
+}];
 
 /// The keys of each `[[members]]` entry.
 pub(super) static MEMBER: LazyLock<Vec<SettingKey<Member>>> = LazyLock::new(|| {
@@ -27,7 +37,7 @@ pub(super) static MEMBER: LazyLock<Vec<SettingKey<Member>>> = LazyLock::new(|| {
         for further in Port::of(front_end).offset_ports() {
             help.push_str(&format!(" The port `{}` has the offset {:+}.", further.name, further.offset));
         }
-        key(kept(format!("members.{name}")), address(name), Presence::Default, kept(help))
+        marked_key(kept(format!("members.{name}")), address(name), Presence::Default, CLIENT_ADDRESS, kept(help))
     }));
     keys.extend([
         key(
@@ -62,11 +72,11 @@ pub(super) static LISTEN: LazyLock<Vec<SettingKey<Configuration>>> = LazyLock::n
     )];
     for port in FRONT_ENDS.iter().map(|front_end| Port::of(front_end)) {
         let Port { name, title, .. } = port;
-        keys.push(listen_key(name, &format!("{title} clients, if it differs from `members.{name}`")));
+        keys.push(listen_key(name, CLIENT_LISTEN, &format!("{title} clients, if it differs from `members.{name}`")));
         keys.extend(port.offset_ports().map(|further| {
             let purpose =
                 format!("the port `{}` of {title}, if it is not at the offset {:+}", further.name, further.offset);
-            listen_key(kept(further.full_name), &purpose)
+            listen_key(kept(further.full_name), &[], &purpose)
         }));
     }
     keys.push(key(
@@ -78,10 +88,10 @@ pub(super) static LISTEN: LazyLock<Vec<SettingKey<Configuration>>> = LazyLock::n
     keys
 });
 
-fn listen_key(port: &'static str, purpose: &str) -> SettingKey<Configuration> {
+fn listen_key(port: &'static str, marks: &'static [Mark], purpose: &str) -> SettingKey<Configuration> {
     let kind = Kind::Listen(|configuration: &mut Configuration| &mut configuration.listen, port);
     let help = format!("Listen address for {purpose}.");
-    key(kept(format!("listen.{port}")), kind, Presence::Listen, kept(help))
+    marked_key(kept(format!("listen.{port}")), kind, Presence::Listen, marks, kept(help))
 }
 
 fn address(port: &'static str) -> Kind<Member> {

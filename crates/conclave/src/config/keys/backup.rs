@@ -18,7 +18,7 @@ pub(super) const KEYS: &[SettingKey<Configuration>] = settings::keys! {
     /// Region of the bucket. Without it, `AWS_REGION` or `AWS_DEFAULT_REGION` counts, and then `us-east-1`.
     "backup.s3_region": backup_keys.region => OptionalText;
     /// PEM file with CAs for the certificate of the S3 server, beside those of the system.
-    "backup.s3_authorities": backup_keys.authorities => OptionalText;
+    "backup.s3_authorities": backup_keys.authorities => OptionalText [Authorities];
     /// ID of a KMS key with which the S3 server encrypts the objects.
     "backup.s3_kms_key": backup_keys.kms_key => OptionalText;
     /// Public keys in the format of age, separated by commas. The backup is encrypted for them, and a restore needs `--identity`.

@@ -32,13 +32,13 @@ pub(super) const MODE: &[SettingKey<Configuration>] = &[
 
 pub(super) const KEYS: &[SettingKey<Configuration>] = settings::keys! {
     /// Further addresses that serve only the console. Their clients have the role `monitor` until they log in.
-    "console.listen": console.listen => Addresses;
+    "console.listen": console.listen => Addresses [Listen];
     /// Certificate file (PEM) for `console.listen`, which then accepts only HTTPS. Reloaded when it changes.
-    "console.tls_certificate": console.tls.certificate => OptionalText;
+    "console.tls_certificate": console.tls.certificate => OptionalText [Certificate, PortTls];
     /// Private key file (PEM).
-    "console.tls_key": console.tls.key => OptionalText;
+    "console.tls_key": console.tls.key => OptionalText [PrivateKey, PortTls];
     /// CA file (PEM). With it, a browser needs a certificate to connect to `console.listen`. The certificate replaces no login.
-    "console.tls_client_authorities": console.tls.client_authorities => OptionalText;
+    "console.tls_client_authorities": console.tls.client_authorities => OptionalText [Authorities, PortTls];
     /// IP addresses or networks (CIDR) of reverse proxies, separated by commas.
     /// The console takes passwords through them, and trusts their `X-Forwarded-For` and `X-Forwarded-Proto`.
     "console.trusted_proxies": console.trusted_proxies => OptionalText;
@@ -54,17 +54,17 @@ pub(super) const KEYS: &[SettingKey<Configuration>] = settings::keys! {
     /// A change still needs the rights of the protocol's user.
     "console.single_login": console.has_single_login => Flag;
     /// Maximum number of logged-in browsers. Beyond it the least recently used session ends: the same user's first, an operator's last.
-    "console.sessions": console.sessions => Count(1, 65_536);
+    "console.sessions": console.sessions => Count(1, 65_536) [Tuning];
     /// Time after which a login ends. A restart of the member ends it too.
     "console.session_timeout": console.session_timeout => Time(seconds(60), seconds(30 * DAY));
     /// Number of failed logins of one client address in `console.login_interval`, after which it gets one login a second.
-    "console.login_attempts": console.login_attempts => Count(1, 1_000_000);
+    "console.login_attempts": console.login_attempts => Count(1, 1_000_000) [Tuning];
     /// Time for which failed logins count.
-    "console.login_interval": console.login_interval => Time(seconds(1), seconds(DAY));
+    "console.login_interval": console.login_interval => Time(seconds(1), seconds(DAY)) [Tuning];
     /// Maximum number of open pages that get live updates. Further pages poll.
-    "console.streams": console.streams => Count(0, 4096);
+    "console.streams": console.streams => Count(0, 4096) [Tuning];
     /// Maximum number of searches that run at a time.
-    "console.scans": console.scans => Count(1, 64);
+    "console.scans": console.scans => Count(1, 64) [Tuning];
     /// Maximum size of a value in the console's editor. An uploaded file can be 40 times as large, up to 64 MiB.
-    "console.edit_bytes": console.edit_bytes => Bytes(KIB, 8 * MIB);
+    "console.edit_bytes": console.edit_bytes => Bytes(KIB, 8 * MIB) [Tuning];
 };

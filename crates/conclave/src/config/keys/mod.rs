@@ -11,7 +11,7 @@ pub(super) mod quotas;
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
-use settings::{GIB, KIB, KeyDescription, LEAST_MEMORY_BYTES, MIB, Presence, SettingKey, milliseconds, seconds};
+use settings::{GIB, KIB, KeyDescription, LEAST_MEMORY_BYTES, MIB, Mark, Presence, SettingKey, milliseconds, seconds};
 
 use super::{Configuration, Member};
 use crate::protocols::components;
@@ -81,6 +81,18 @@ impl Keyed for Configuration {
     }
 }
 
+impl Configuration {
+    /// Whether the key with this name declares a property. An unknown key has none.
+    pub(crate) fn is_marked(name: &str, mark: Mark) -> bool {
+        Configuration::find(name).is_some_and(|key| key.has(mark))
+    }
+
+    /// Whether the value of a key has addresses on which the member listens.
+    pub(crate) fn is_listen_key(name: &str) -> bool {
+        Configuration::find(name).is_some_and(|key| key.presence == Presence::Listen || key.has(Mark::Listen))
+    }
+}
+
 const FROM_TABLE: &str = "the caller took the name from the table";
 
 fn named<T: 'static>(
@@ -107,7 +119,7 @@ const GENERAL: &[SettingKey<Configuration>] = settings::keys! {
     /// This member joins an existing cluster: with an empty data folder it waits for `conclave member add`. The line may stay.
     "join": join => Flag, OwnDefault;
     /// First revision (ZooKeeper: zxid) of a new cluster, the same on all founding members. Ignored once a member has data.
-    "first_revision": first_revision => Count(0, 1 << 62);
+    "first_revision": first_revision => Count(0, 1 << 62) [Local];
 };
 
 const START: &[SettingKey<Configuration>] = settings::keys! {
@@ -137,13 +149,13 @@ const LIMITS: &[SettingKey<Configuration>] = settings::keys! {
     /// Without it, the member takes the limit of its container or machine, and only the quota follows.
     "limits.memory_bytes": memory_bytes => OptionalBytes(LEAST_MEMORY_BYTES, 1024 * GIB, "that of the container or machine");
     /// Maximum number of threads for the connections of each protocol, and for those of peers. None has more than the machine has cores.
-    "limits.threads": clients.threads => Count(1, 1024);
+    "limits.threads": clients.threads => Count(1, 1024) [Local];
     /// Maximum size of a request. Larger ones are refused.
     "limits.request_bytes": limits.request_bytes => Bytes(64 * KIB, 64 * MIB);
     /// Timeout of a request, including the wait for a leader.
     "limits.request_timeout": limits.request_timeout => Time(milliseconds(100), seconds(600));
     /// A request that takes this long is slow. Each member lists its 256 slowest requests of the last hour.
-    "limits.slow_request": limits.slow_request => Time(seconds(0), seconds(600));
+    "limits.slow_request": limits.slow_request => Time(seconds(0), seconds(600)) [Tuning];
     /// Maximum number of queued requests. Further requests get `too many requests`.
     "limits.queue_items": limits.queue_items => Count(16, 16_777_216);
     /// Maximum size of all queued requests. Further requests get `too many requests`.
@@ -151,9 +163,9 @@ const LIMITS: &[SettingKey<Configuration>] = settings::keys! {
     /// Memory for the requests, answers and watches of all clients. At the limit the member stops reading, or refuses requests.
     "limits.client_memory_bytes": limits.client_memory_bytes => Bytes(MIB, 1024 * GIB);
     /// Maximum number of connections of all protocols. One protocol gets at most 13/16 of it. The limit on open files can lower it.
-    "limits.client_connections": clients.connections => Count(16, 16_777_216);
+    "limits.client_connections": clients.connections => Count(16, 16_777_216) [Local];
     /// Time in which a new connection must send its first byte. On the admin address also the time for each HTTP head and body.
-    "limits.first_byte_timeout": clients.first_byte_timeout => Time(milliseconds(100), seconds(86_400));
+    "limits.first_byte_timeout": clients.first_byte_timeout => Time(milliseconds(100), seconds(86_400)) [Tuning];
     /// Number of failed logins in a minute after which a port slows down the logins of a client address. 0 means never.
     "limits.login_attempts": clients.login_attempts => Count(0, 1_000_000);
     /// Number of rows that the leader reads or writes for one request before other requests get a turn.
@@ -162,7 +174,7 @@ const LIMITS: &[SettingKey<Configuration>] = settings::keys! {
     "limits.uncommitted_bytes": limits.uncommitted_bytes => Bytes(MIB, 16 * GIB);
     /// Number of uncommitted entries from which on small requests wait and share the next entry.
     /// A distant quorum or a slow disk gets more.
-    "limits.entries_in_flight": limits.entries_in_flight => Count(1, 65_536);
+    "limits.entries_in_flight": limits.entries_in_flight => Count(1, 65_536) [Tuning];
     /// Size up to which requests are batched into one log entry.
     "limits.entry_bytes": limits.entry_bytes => Bytes(64 * KIB, 64 * MIB);
     /// Maximum size of the changes that one request makes. A request with more is refused.
@@ -180,23 +192,23 @@ const LIMITS: &[SettingKey<Configuration>] = settings::keys! {
     /// Number of decisions that each protocol keeps for `conclave why`, and of routine ones beside them.
     "limits.decision_records": limits.decision_records => Count(1, 100_000);
     /// Maximum number of queued events for a slow watcher. Beyond it the watcher catches up from history.
-    "limits.mailbox_changes": limits.mailbox_changes => Count(16, 16_777_216);
+    "limits.mailbox_changes": limits.mailbox_changes => Count(16, 16_777_216) [Tuning];
     /// Maximum number of learners (members without a vote). New members are learners until they catch up.
     "limits.learners": limits.learners => Count(1, 64);
     /// Size of a log file. Log files are preallocated and reused.
-    "limits.segment_bytes": limits.segment_bytes => Bytes(MIB, GIB);
+    "limits.segment_bytes": limits.segment_bytes => Bytes(MIB, GIB) [Local];
     /// Number of log files reserved for a full disk. Deletes and compaction use them until there is space again.
-    "limits.reserve_segments": limits.reserve_segments => Count(0, 64);
+    "limits.reserve_segments": limits.reserve_segments => Count(0, 64) [Local];
     /// Maximum size of the log between two snapshots. Unless a file sets this key, it grows with the data and their history.
-    "limits.snapshot_log_bytes": limits.snapshot_log_bytes => Bytes(MIB, 1024 * GIB);
+    "limits.snapshot_log_bytes": limits.snapshot_log_bytes => Bytes(MIB, 1024 * GIB) [Local];
     /// Maximum size of further log that the leader keeps on disk for a member that catches up by a snapshot.
-    "limits.catch_up_log_bytes": limits.catch_up_log_bytes => Bytes(0, 1024 * GIB);
+    "limits.catch_up_log_bytes": limits.catch_up_log_bytes => Bytes(0, 1024 * GIB) [Tuning, Local];
     /// Rate limit for snapshots sent to other members. 0 means no limit.
-    "limits.transfer_bytes_per_second": limits.transfer_bytes_per_second => Bytes(0, 1024 * GIB);
+    "limits.transfer_bytes_per_second": limits.transfer_bytes_per_second => Bytes(0, 1024 * GIB) [Tuning, Local];
     /// Rate limit for checking files on disk. 0 means no limit.
-    "limits.scrub_bytes_per_second": limits.scrub_bytes_per_second => Bytes(0, 1024 * GIB);
+    "limits.scrub_bytes_per_second": limits.scrub_bytes_per_second => Bytes(0, 1024 * GIB) [Tuning, Local];
     /// Interval between checks of all files on disk. 0 disables them.
-    "limits.scrub_interval": limits.scrub_interval => Time(seconds(0), seconds(365 * 86_400));
+    "limits.scrub_interval": limits.scrub_interval => Time(seconds(0), seconds(365 * 86_400)) [Local];
     /// Time for which all members must run the new version before an upgrade finishes by itself. Until then they can go back.
     "upgrade.settle": limits.upgrade_settle => Time(seconds(0), seconds(10 * 365 * 86_400));
     /// Size of all data above which the member warns (log, status and metrics).

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 use frontend::Dataset;
-use settings::{GIB, KIB, Kind, Presence, SettingKey, key};
+use settings::{GIB, KIB, Kind, Mark, Presence, SettingKey, marked_key};
 
 use crate::config::Configuration;
-use crate::protocols::datasets;
+use crate::protocols::{FRONT_ENDS, datasets};
 
 /// The value of each of these keys, by the name of the key.
 pub(crate) type Quotas = BTreeMap<&'static str, Option<usize>>;
@@ -21,6 +21,12 @@ fn key_name(data: &Dataset) -> String {
     format!("{}.quota_bytes", data.name)
 }
 
+const OF_A_PROTOCOL: &[Mark] = &[Mark::EveryProtocol {
+    name: "PROTOCOL.quota_bytes",
+    help: "Maximum size of the protocol's data. Beyond it, writes that add data are refused in this protocol only. \
+           A protocol with all its data in the service registry has only `registry.quota_bytes`.",
+}];
+
 /// The keys, in the order of the protocols.
 pub(super) static KEYS: LazyLock<Vec<SettingKey<Option<usize>>>> = LazyLock::new(|| {
     let keys = with_tables().map(|data| {
@@ -29,7 +35,9 @@ pub(super) static KEYS: LazyLock<Vec<SettingKey<Option<usize>>>> = LazyLock::new
             data.title
         );
         let kind = Kind::OptionalBytes(|bytes| bytes, 64 * KIB, 1024 * GIB, "no limit");
-        key(key_name(&data).leak(), kind, Presence::Default, help.leak())
+        let has_port = FRONT_ENDS.iter().any(|front_end| front_end.name == data.name);
+        let marks: &[Mark] = if has_port { OF_A_PROTOCOL } else { &[] };
+        marked_key(key_name(&data).leak(), kind, Presence::Default, marks, help.leak())
     });
     keys.collect()
 });

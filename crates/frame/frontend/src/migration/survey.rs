@@ -73,8 +73,12 @@ impl Survey {
 
     /// Notes a measured load. The proposed limit lets it double.
     pub fn load(&mut self, key: &str, least: u64, reason: &str) {
-        let unit = if key.ends_with("_bytes") { settings::MIB } else { 1 };
-        let value = least.saturating_mul(2).div_ceil(unit).saturating_mul(unit);
+        self.need(key, Some(least), &least.saturating_mul(2).to_string(), reason);
+    }
+
+    /// The same for a size. The proposed limit is rounded up to whole MiB.
+    pub fn load_bytes(&mut self, key: &str, least: u64, reason: &str) {
+        let value = least.saturating_mul(2).div_ceil(settings::MIB).saturating_mul(settings::MIB);
         self.need(key, Some(least), &value.to_string(), reason);
     }
 

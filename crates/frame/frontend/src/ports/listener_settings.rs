@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 #[doc(hidden)]
-pub use settings::{Kind, Presence, key};
+pub use settings::{Kind, Mark, Presence, marked_key};
 use tls::{Acceptor, TlsError};
 
 use crate::security::access::Exposure;
@@ -231,12 +231,29 @@ macro_rules! listener_keys {
         ))
     };
     (@of $section:literal $name:ident [$($note:literal)?] $kind:expr) => {
-        $crate::ports::listener_settings::key(
+        $crate::ports::listener_settings::marked_key(
             concat!($section, ".", stringify!($name)),
             $kind,
             $crate::ports::listener_settings::Presence::Default,
+            $crate::listener_keys!(@marks $name),
             concat!($crate::listener_keys!(@help $name) $(, " ", $note)?).trim_ascii_end(),
         )
+    };
+    (@marks max_request_bytes) => { $crate::listener_keys!(@every max_request_bytes) };
+    (@marks tls_certificate) => { $crate::listener_keys!(@every tls_certificate Certificate PortTls) };
+    (@marks tls_key) => { $crate::listener_keys!(@every tls_key PrivateKey PortTls) };
+    (@marks tls_client_authorities) => { $crate::listener_keys!(@every tls_client_authorities Authorities PortTls) };
+    (@marks tls_required) => { &[$crate::ports::listener_settings::Mark::Local] };
+    (@marks tls_on_plain_port) => { &[$crate::ports::listener_settings::Mark::Local] };
+    (@marks $name:ident) => { $crate::listener_keys!(@every $name Local) };
+    (@every $name:ident $($mark:ident)*) => {
+        &[
+            $crate::ports::listener_settings::Mark::EveryProtocol {
+                name: concat!("PROTOCOL.", stringify!($name)),
+                help: $crate::listener_keys!(@help $name),
+            },
+            $($crate::ports::listener_settings::Mark::$mark,)*
+        ]
     };
     (@help connections) => { "Maximum number of connections. With 0, only `limits.client_connections` applies." };
     (@help connections_per_address) => { "Maximum number of connections from one address. 0 means no limit." };

@@ -33,14 +33,14 @@ settings::section! {
         /// Maximum number of clients that wait in `BLPOP` or `BRPOP` at one member. A client counts once for each 256 bytes of each key.
         max_waiters: usize = 10_000 => Count(1, 1_000_000);
         /// Maximum size of the reply to a command, a transaction or a script.
-        max_reply_bytes: usize = 1 << 20 => Bytes(64 * KIB, 16 * MIB);
+        max_reply_bytes: usize = 1 << 20 => Bytes(64 * KIB, 16 * MIB) [Tuning];
         // Beyond an eighth of the default, the leader decides in the background.
         /// Maximum work of a command, a transaction or a script, in the unit of `limits.step_rows`. Beyond it the request is rolled back.
         max_work: usize = 256 << 10 => Count(1024, 1_000_000);
         /// Maximum number of cached scripts. Beyond it the oldest one is evicted, and its clients get `NOSCRIPT`.
-        max_scripts: usize = 1000 => Count(16, 100_000);
+        max_scripts: usize = 1000 => Count(16, 100_000) [Tuning];
         /// Maximum size of a script.
-        max_script_bytes: usize = 64 << 10 => Bytes(KIB, MIB);
+        max_script_bytes: usize = 64 << 10 => Bytes(KIB, MIB) [Tuning];
         /// Maximum number of steps of one run of a script. Beyond it the script is rolled back.
         max_script_steps: usize = usize::try_from(script::Limits::DEFAULT.steps).unwrap_or(usize::MAX) => Count(1000, 16_000_000);
         /// Maximum memory of one run of a script. Beyond it the script is rolled back.

@@ -11,16 +11,16 @@ settings::section! {
     pub(crate) const KEYS: "sentinel" in Settings[driver] {
         /// Maximum number of the leader's connections to servers: one for each server, and one for each set.
         /// They count in `limits.client_connections`, and take at most half of it. Further servers are not monitored.
-        connections as "server_connections": usize = 16_384 => Count(1, 1_000_000);
+        connections as "server_connections": usize = 16_384 => Count(1, 1_000_000) [Tuning];
         /// Maximum size of a server's reply, such as `INFO`. Beyond it the connection is closed.
-        reply_bytes as "server_reply_bytes": usize = 256 << 10 => Bytes(16 * KIB, 16 * MIB);
+        reply_bytes as "server_reply_bytes": usize = 256 << 10 => Bytes(16 * KIB, 16 * MIB) [Tuning];
         /// CA certificates (PEM) that sign the certificates of servers. With this key, all connections to servers use TLS.
         /// Sentinel: `tls-replication yes` and `tls-ca-cert-file`.
-        tls_authorities as "server_tls_authorities": Option<String> = None => OptionalText;
+        tls_authorities as "server_tls_authorities": Option<String> = None => OptionalText [Authorities];
         /// Client certificate (PEM) that the member presents to servers. Sentinel: `tls-client-cert-file` or `tls-cert-file`.
-        tls_certificate as "server_tls_certificate": Option<String> = None => OptionalText;
+        tls_certificate as "server_tls_certificate": Option<String> = None => OptionalText [Certificate];
         /// Private key (PEM) of `sentinel.server_tls_certificate`.
-        tls_key as "server_tls_key": Option<String> = None => OptionalText;
+        tls_key as "server_tls_key": Option<String> = None => OptionalText [PrivateKey];
         /// A server's certificate must name its host or IP address. Sentinel does not check that.
         tls_verify_names as "server_tls_verify_names": bool = true => Flag;
     }

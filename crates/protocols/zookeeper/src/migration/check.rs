@@ -278,7 +278,7 @@ fn compare_load(all: &[Answers], options: &ZooKeeperOptions, survey: &mut Survey
     let sessions = largest("mntr", "zk_global_sessions").max(connected);
     survey.facts.push(format!("ensemble: nodes {nodes}, sessions {sessions}"));
     let memory = sessions.saturating_mul(MEMORY_BYTES_PER_SESSION);
-    survey.load("limits.memory_bytes", memory, &format!("{sessions} sessions need {memory} bytes"));
+    survey.load_bytes("limits.memory_bytes", memory, &format!("{sessions} sessions need {memory} bytes"));
 
     let watches = after_failover(all.iter().map(Answers::watches));
     if all.iter().any(|one| one.words.contains_key("mntr")) {
@@ -293,7 +293,7 @@ fn compare_load(all: &[Answers], options: &ZooKeeperOptions, survey: &mut Survey
         name == "zk_max_proposal_size" || (name.starts_with("zk_max_") && name.ends_with("_write_per_namespace"))
     };
     if let Some(write) = all.iter().filter_map(|one| one.largest("mntr", is_write)).max() {
-        survey.load("zookeeper.max_request_bytes", write, &format!("the largest write had {write} bytes"));
+        survey.load_bytes("zookeeper.max_request_bytes", write, &format!("the largest write had {write} bytes"));
     } else {
         survey.unchecked.push("the largest write: no server shows it in mntr".to_owned());
     }
@@ -311,10 +311,10 @@ fn compare_watches(all: u64, average: u64, options: &ZooKeeperOptions, survey: &
         ));
     }
     let Some(total_limit) = options.total_watch_bytes else {
-        return survey.load("zookeeper.watch_bytes", of_address.max(total / WATCHING_ADDRESSES as u64), &reason);
+        return survey.load_bytes("zookeeper.watch_bytes", of_address.max(total / WATCHING_ADDRESSES as u64), &reason);
     };
-    survey.load("zookeeper.watch_bytes", of_address, &reason);
-    survey.load(TOTAL, total, &reason);
+    survey.load_bytes("zookeeper.watch_bytes", of_address, &reason);
+    survey.load_bytes(TOTAL, total, &reason);
     if of_address > options.watch_bytes as u64 && total <= total_limit as u64 {
         // Beside a stated limit for one address, the total no longer follows from the memory.
         survey.need(TOTAL, None, &(2 * total_limit).to_string(), "it must grow with zookeeper.watch_bytes");

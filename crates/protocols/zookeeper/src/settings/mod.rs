@@ -17,17 +17,17 @@ settings::section! {
     }
     const OWN_KEYS: "zookeeper" in ZooKeeperSettings[] {
         /// File with a line `user:password` for each user that satisfies `required_schemes` by `digest`. Without it, any password does.
-        digest_users: Option<String> = None => OptionalText;
+        digest_users: Option<String> = None => OptionalText [Passwords];
         /// File with a line `user:password` for each SASL DIGEST-MD5 user.
-        sasl_users: Option<String> = None => OptionalText;
+        sasl_users: Option<String> = None => OptionalText [Passwords];
         /// Keytab file with the keys of the service (JAAS: `keyTab`). With it, clients can log in by Kerberos (SASL GSSAPI).
-        kerberos_keytab_file: Option<String> = None => OptionalText;
+        kerberos_keytab_file: Option<String> = None => OptionalText [File];
         /// Principal of the service, as `service[/host][@REALM]` (JAAS: `principal`). Without it, each `zookeeper/HOST` of the keytab.
-        kerberos_principal: Option<String> = None => OptionalText;
+        kerberos_principal: Option<String> = None => OptionalText [Local];
         /// Address of a port for TLS connections only (`secureClientPort`).
-        tls_listen: Option<String> = None => OptionalText;
+        tls_listen: Option<String> = None => OptionalText [Listen];
         /// The ports stay closed until `conclave import open zookeeper`, after a live import. The line may stay.
-        awaits_import: bool = false => Flag;
+        awaits_import: bool = false => Flag [Local];
     }
 }
 

@@ -67,25 +67,25 @@ settings::section! {
         outstanding_requests: usize = 1000 => Count(1, 1_000_000);
         // A larger response still goes out whole.
         /// Maximum size of queued responses for one slow client. Further requests wait until it reads.
-        output_bytes: usize = 4 << 20 => Bytes(64 * KIB, GIB);
+        output_bytes: usize = 4 << 20 => Bytes(64 * KIB, GIB) [Tuning];
         /// Memory for the watches from one client address. Further watches are refused.
         watch_bytes: usize = 96 << 20 => Bytes(64 * KIB, 64 * GIB);
         /// Memory for the watches from all client addresses together. Further watches are refused.
         total_watch_bytes: Option<usize> = None => OptionalBytes(64 * KIB, 1024 * GIB, "that of 16 addresses");
         /// Timeout for the first request of a connection.
         /// Later requests and responses have this time or the session timeout, whichever is longer.
-        receive_timeout: Duration = seconds(10) => Time(milliseconds(100), seconds(600));
+        receive_timeout: Duration = seconds(10) => Time(milliseconds(100), seconds(600)) [Tuning];
         /// Time without a leader after which all connections close. Each closes earlier, after a sixth of its session timeout.
         leaderless_timeout: Duration = seconds(10) => Time(milliseconds(100), seconds(600));
         /// Interval at which empty containers and expired nodes are deleted (`znode.container.checkIntervalMs`).
         container_check: Duration = seconds(60) => Time(milliseconds(10), seconds(86_400));
         /// Superuser as `user:hash` (`DigestAuthenticationProvider.superDigest`).
-        super_digest: Option<String> = None => OptionalText;
+        super_digest: Option<String> = None => OptionalText [PasswordHash];
         /// Maximum size of a list of children. Clients have their own limit: `jute.maxbuffer`.
-        list_bytes: Option<usize> = None => OptionalBytes(KIB, GIB, "no limit");
+        list_bytes: Option<usize> = None => OptionalBytes(KIB, GIB, "no limit") [Tuning];
         // ClickHouse cannot go on without a whole queue. The default holds more than 100,000 entries.
         /// Maximum size of other lists, and of several reads in one request. ClickHouse Keeper clients read whole replica queues at once.
-        keeper_answer_bytes: usize = 64 << 20 => Bytes(KIB, GIB);
+        keeper_answer_bytes: usize = 64 << 20 => Bytes(KIB, GIB) [Tuning];
         // `srvr` is always allowed, and `isro` with a read-only mode.
         /// Allowed four-letter words (`4lw.commands.whitelist`), separated by commas; `*` allows all.
         /// `auto` allows all but cons, crst, dump, srst, stmk, wchc and wchp.
@@ -100,7 +100,7 @@ settings::section! {
         /// `auto` is `members` with `reconfig`, else `none`.
         advertised_addresses: Option<String> = Some("auto".to_owned()) => OptionalText;
         /// Serve read-only clients without a quorum (`readonlymode.enabled`).
-        read_only_mode: bool = false => Flag;
+        read_only_mode: bool = false => Flag [Local];
         /// Disable access control lists (`skipACL`). The same on all members.
         skip_access_lists: bool = false => Flag;
         /// Authentication schemes, one of which is mandatory (`enforce.auth.schemes`), separated by commas.
@@ -119,9 +119,9 @@ settings::section! {
         /// Leave the realm out of a Kerberos client's name (`kerberos.removeRealmFromPrincipal`). The same on all members.
         kerberos_remove_realm: bool = false => Flag;
         /// Maximum difference between the clocks of a member and a Kerberos client (`clockskew` in krb5.conf).
-        kerberos_clock_skew: Duration = seconds(300) => Time(seconds(1), seconds(3600));
+        kerberos_clock_skew: Duration = seconds(300) => Time(seconds(1), seconds(3600)) [Tuning];
         /// Maximum number of Kerberos logins in the replay cache. Beyond it, clients whose clock is behind all entries are refused.
-        kerberos_replay_entries: usize = 100_000 => Count(1000, 10_000_000);
+        kerberos_replay_entries: usize = 100_000 => Count(1000, 10_000_000) [Tuning];
     }
 }
 

@@ -123,7 +123,11 @@ async fn data(source: &Source, survey: &mut Survey) -> anyhow::Result<()> {
     }
 
     survey.facts.push(format!("data: keys {count}, bytes {}", survey.data_bytes));
-    survey.load("etcd.max_request_bytes", largest, &format!("the largest value has {largest} bytes with its key"));
+    survey.load_bytes(
+        "etcd.max_request_bytes",
+        largest,
+        &format!("the largest value has {largest} bytes with its key"),
+    );
     Ok(())
 }
 
@@ -146,7 +150,7 @@ fn clients(pages: &[String], options: &EtcdOptions, survey: &mut Survey) {
 
     let reason = format!("a member can get {watches} watches on {streams} streams");
     survey.load("etcd.max_watches_per_stream", watches.div_ceil(streams.max(1)), &reason);
-    survey.load("limits.client_memory_bytes", client_memory_bytes(watches, streams), &reason);
+    survey.load_bytes("limits.client_memory_bytes", client_memory_bytes(watches, streams), &reason);
     if watches > options.max_watches_per_stream as u64 {
         survey.unchecked.push(format!(
             "the busiest watch stream. If one has all watches, set etcd.max_watches_per_stream = {watches}"

@@ -69,19 +69,19 @@ impl Default for PeerSettings {
 
 pub(crate) const KEYS: &[SettingKey<Settings>] = settings::keys! {
     /// URLs of all Eureka servers to replicate with, separated by commas, as in `defaultZone` but without user and password.
-    "eureka.peers": peers.urls => OptionalText;
+    "eureka.peers": peers.urls => OptionalText [Local];
     /// File with the line `USER:PASSWORD` for these servers. Reloaded when it changes.
-    "eureka.peer_credentials_file": peers.credentials_file => OptionalText;
+    "eureka.peer_credentials_file": peers.credentials_file => OptionalText [File];
     /// CA file (PEM) for the certificates of these servers. Without it, the system's CAs are trusted.
-    "eureka.peer_tls_authorities": peers.tls_authorities => OptionalText;
+    "eureka.peer_tls_authorities": peers.tls_authorities => OptionalText [Authorities];
     /// Client certificate file (PEM) for these servers.
-    "eureka.peer_tls_certificate": peers.tls_certificate => OptionalText;
+    "eureka.peer_tls_certificate": peers.tls_certificate => OptionalText [Certificate];
     /// Private key file (PEM) of that certificate.
-    "eureka.peer_tls_key": peers.tls_key => OptionalText;
+    "eureka.peer_tls_key": peers.tls_key => OptionalText [PrivateKey];
     /// Time between two comparisons with the list of each of these servers.
     "eureka.peer_interval": peers.interval => Time(milliseconds(10), seconds(15));
     /// Maximum number of instances whose calls wait for one of these servers. A comparison repairs further ones.
-    "eureka.peer_queue": peers.queue => Count(1, 10_000_000);
+    "eureka.peer_queue": peers.queue => Count(1, 10_000_000) [Tuning];
 };
 
 impl PeerSettings {

@@ -14,17 +14,17 @@ settings::section! {
         /// Maximum size of a configuration's content. Nacos: `maxContent`.
         max_content_bytes: usize = 1920 << 10 => Bytes(KIB, 10 * MIB);
         /// Maximum size of all other texts of a configuration or a namespace, such as its description and beta addresses.
-        max_details_bytes: usize = 64 << 10 => Bytes(KIB, 256 * KIB);
+        max_details_bytes: usize = 64 << 10 => Bytes(KIB, 256 * KIB) [Tuning];
         /// Maximum number of beta and tagged variants of one configuration. Nacos: `-Dnacos.config.gray.version.max.count`.
         max_variants: usize = 10 => Count(1, 1000);
         /// Age in days beyond which later changes delete a version from the history. Nacos: `-Dnacos.config.retention.days`.
         history_days: usize = 30 => Count(1, 36_500);
         /// Maximum number of versions in the history of one configuration. Beyond it the oldest are deleted.
-        history_versions: usize = 100 => Count(1, 10_000);
+        history_versions: usize = 100 => Count(1, 10_000) [Tuning];
         /// Maximum size of the history of all configurations. Beyond it the oldest versions are deleted.
-        history_bytes: u64 = 128 << 20 => Bytes(KIB, 1024 * GIB);
+        history_bytes: u64 = 128 << 20 => Bytes(KIB, 1024 * GIB) [Tuning];
         /// Maximum number of configurations that one gRPC connection or one long poll listens to.
-        max_listeners as "max_listeners_per_connection": usize = 100_000 => Count(1, 100_000);
+        max_listeners as "max_listeners_per_connection": usize = 100_000 => Count(1, 100_000) [Tuning];
         /// Maximum number of fuzzy watches of configurations on one connection.
         max_patterns as "max_config_patterns": usize = 20 => Count(1, 1000);
         /// Maximum number of configurations that one fuzzy watch reports.

@@ -20,11 +20,11 @@ settings::section! {
         /// Only their `X-Forwarded-For` and `X-Real-IP` name the client.
         trusted_proxies: Option<String> = None => OptionalText;
         /// Maximum time for which a long poll is held. Beyond it the client gets an empty answer and polls again.
-        max_long_poll: Duration = seconds(120) => Time(seconds(1), seconds(3600));
+        max_long_poll: Duration = seconds(120) => Time(seconds(1), seconds(3600)) [Tuning];
         /// Maximum unpacked size of an imported zip file.
-        max_zip_bytes: usize = 10 << 20 => Bytes(KIB, 64 * MIB);
+        max_zip_bytes: usize = 10 << 20 => Bytes(KIB, 64 * MIB) [Tuning];
         /// Maximum number of files in an imported zip file beside its manifest, and of IDs in an export, a clone or a deletion.
-        max_zip_entries: usize = 10_000 => Count(1, 100_000);
+        max_zip_entries: usize = 10_000 => Count(1, 100_000) [Tuning];
     }
 }
 
