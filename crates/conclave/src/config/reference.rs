@@ -2,42 +2,109 @@
 
 use std::fmt::Write as _;
 
-use settings::{KeyDescription, Presence};
+use settings::{KeyDescription, Mark, Presence};
 
 use super::keys::Keyed;
 use super::{Configuration, Member, ports};
 
-/// The sections of the reference, in the order of the table: the name of each, with its keys and their defaults.
-fn sections() -> Vec<(&'static str, Vec<(&'static KeyDescription, String)>)> {
-    let mut sections: Vec<(&str, Vec<_>)> = Vec::new();
-    for described in describe::<Configuration>() {
-        let section = section_of(described.0.name);
-        match sections.iter_mut().find(|(name, _)| *name == section) {
-            Some((_, keys)) => keys.push(described),
-            None => sections.push((section, vec![described])),
-        }
-    }
-    sections.insert(1, ("members", describe::<Member>().collect()));
-    sections
+/// The values of `limits.memory_bytes` for which the reference has the defaults that follow from it.
+const MEMORIES: [&str; 4] = ["256MiB", "1GiB", "4GiB", "16GiB"];
+
+/// In the name of a row, this stands for the name of each protocol.
+const PROTOCOL: &str = "PROTOCOL";
+
+/// A key with its defaults.
+struct Entry {
+    key: &'static KeyDescription,
+    default: String,
+    /// The defaults with each of [`MEMORIES`], if they follow from the memory.
+    by_memory: Option<String>,
 }
 
-fn describe<T: Keyed>() -> impl Iterator<Item = (&'static KeyDescription, String)> {
-    let defaults = T::default();
-    T::keys().iter().map(move |key| {
+impl Entry {
+    fn new<T: Keyed>(key: &'static KeyDescription, defaults: &T) -> Entry {
         let default = match key.presence {
             Presence::Own | Presence::Common => "required".to_owned(),
             Presence::Listen => "the member's address".to_owned(),
             Presence::Default | Presence::OwnDefault => defaults.show(key.name),
         };
-        (key, default)
-    })
+        Entry { key, default, by_memory: None }
+    }
+
+    /// The name and the help of its row on the page. The keys that every protocol has share a row.
+    fn row(&self) -> (&'static str, &'static str) {
+        for mark in self.key.marks {
+            if let Mark::EveryProtocol { name, help } = *mark {
+                return (name, help);
+            }
+        }
+        (self.key.name, self.key.help)
+    }
+
+    /// Its defaults in a cell of that row.
+    fn defaults(&self) -> String {
+        match &self.by_memory {
+            Some(values) => format!("{} ([by memory](#defaults-that-follow-from-the-memory): {values})", self.default),
+            None => self.default.clone(),
+        }
+    }
 }
 
-/// The listing for a terminal.
+/// All keys, in the order of the table. Those of `[[members]]` follow the keys at the top of a file.
+fn entries() -> Vec<Entry> {
+    let defaults = Configuration::default();
+    let mut entries: Vec<Entry> = Configuration::keys().iter().map(|key| Entry::new(key, &defaults)).collect();
+
+    let sized = MEMORIES.map(|memory| {
+        let mut configuration = Configuration::default();
+        configuration.read("limits.memory_bytes", memory).expect("it is within the range");
+        configuration.derive_defaults();
+        configuration
+    });
+    let derived = sized[0].derived_keys();
+    for entry in &mut entries {
+        let name = entry.key.name;
+        if derived.contains(&name) {
+            entry.by_memory = Some(sized.each_ref().map(|configuration| configuration.show(name)).join(", "));
+        }
+    }
+
+    entries.extend(Member::keys().iter().map(|key| Entry::new(key, &Member::default())));
+    entries.sort_by_key(|entry| match section_of(entry.key.name) {
+        "" => 0,
+        "members" => 1,
+        _ => 2,
+    });
+    entries
+}
+
+/// The entries by a name, in the order in which each name first occurs.
+fn grouped<'a>(
+    entries: impl IntoIterator<Item = &'a Entry>,
+    name_of: impl Fn(&Entry) -> &'static str,
+) -> Vec<(&'static str, Vec<&'a Entry>)> {
+    let mut groups: Vec<(&'static str, Vec<&'a Entry>)> = Vec::new();
+    for entry in entries {
+        let name = name_of(entry);
+        match groups.iter_mut().find(|(known, _)| *known == name) {
+            Some((_, group)) => group.push(entry),
+            None => groups.push((name, vec![entry])),
+        }
+    }
+    groups
+}
+
+/// The listing for a terminal. It has each key in full.
 pub(crate) fn listing() -> String {
+    let entries = entries();
+    let sections = grouped(&entries, |entry| section_of(entry.key.name));
     let mut text = String::new();
-    for (KeyDescription { name, allowed, help, .. }, default) in sections().into_iter().flat_map(|(_, keys)| keys) {
-        let _ = writeln!(text, "{name}\n    {help}\n    allowed: {allowed}; default: {default}\n");
+    for Entry { key, default, by_memory } in sections.into_iter().flat_map(|(_, entries)| entries) {
+        let _ = writeln!(text, "{}\n    {}\n    allowed: {}; default: {default}", key.name, key.help, key.allowed);
+        if let Some(values) = by_memory {
+            let _ = writeln!(text, "    defaults with limits.memory_bytes of {}: {values}", MEMORIES.join(", "));
+        }
+        text.push('\n');
     }
     text
 }
@@ -45,10 +112,11 @@ pub(crate) fn listing() -> String {
 const HEAD: &str = "\
 # Configuration
 
-Each member reads one TOML file: `conclave serve --config FILE`. This page lists all keys of that file, beginning with the twenty that most users set.
+Each member reads one TOML file: `conclave serve --config FILE`. This page describes the keys of that file, beginning with the twenty that most users set.
 `conclave config init` writes the files of a secure cluster for you, and `conclave config check --config FILE` prints the errors and warnings of a file.
 
-`conclave config keys` prints all keys in a terminal. With `--markdown`, it generates this page.
+Few clusters need the **tuning keys**, which set rare limits, timeouts and the sizes of caches. Each section has only their names.
+`conclave config keys` prints every key in full, with its range, default and meaning. With `--markdown`, it generates this page.
 ";
 
 /// The keys that most users set, each with its purpose in a few words.
@@ -75,14 +143,13 @@ const COMMON_KEYS: [(&str, &str); 20] = [
     ("backup.url", "an S3 bucket for the continuous backup, in place of a folder"),
 ];
 
-/// The table of [`COMMON_KEYS`]. Its rows begin with a link, so `tidy` does not take them for definitions of keys.
+/// The list of [`COMMON_KEYS`].
 fn common_keys() -> String {
     let mut text = "\n## The most common keys\n\n\
-                    Each key links to its section. A name such as `tls.key` stands for the line `key = …` below `[tls]`.\n\n\
-                    | key | purpose |\n|---|---|\n"
+                    Each key links to its section. A name such as `tls.key` stands for the line `key = …` below `[tls]`.\n\n"
         .to_owned();
     for (name, purpose) in COMMON_KEYS {
-        let _ = writeln!(text, "| [`{name}`](#{}) | {purpose} |", anchor(&title(section_of(name))));
+        let _ = writeln!(text, "- [`{name}`](#{}): {purpose}", anchor(&title(section_of(name))));
     }
     text
 }
@@ -97,6 +164,7 @@ fn title(section: &str) -> String {
     match section {
         "" => "This member".to_owned(),
         "members" => "`[[members]]`: all members, the same in every file".to_owned(),
+        PROTOCOL => "Keys of every protocol".to_owned(),
         name => format!("`[{name}]`"),
     }
 }
@@ -151,49 +219,111 @@ One file can serve all members. Leave out `member`, and start each one with `con
 - `CONCLAVE_LOG` sets the log level: `error`, `warn`, `info` (the default) or `debug`. A module can have its own, as in `info,conclave_node=debug`.
 ";
 
+const EVERY_PROTOCOL: &str = "\
+The section of each protocol has these keys, as in `etcd.tls_mode`. `conclave config keys` adds each protocol's notes, and the names of the original's settings.
+[Security](security.md) has the TLS mode that each protocol takes with its own certificate.
+
+";
+
 /// The page `docs/configuration.md`.
 pub(crate) fn page() -> String {
+    let entries = entries();
     let mut text = format!("{HEAD}{}{EXAMPLE_HEAD}{}{RULES}", common_keys(), example());
-    for (section, keys) in sections() {
-        let title = title(section);
-        let _ = write!(text, "\n## {title}\n\n| key | allowed | default | meaning |\n|---|---|---|---|\n");
-        for (KeyDescription { name, allowed, help, .. }, default) in keys {
-            let _ = writeln!(text, "| `{name}` | {allowed} | {default} | {help} |");
+    for (section, entries) in grouped(&entries, |entry| section_of(entry.row().0)) {
+        let _ = write!(text, "\n## {}\n\n", title(section));
+        if section == PROTOCOL {
+            text.push_str(EVERY_PROTOCOL);
+        } else if Member::find(&format!("members.{section}")).is_some_and(is_of_every_protocol) {
+            let _ =
+                writeln!(text, "This section also has the [keys of every protocol](#{}).\n", anchor(&title(PROTOCOL)));
         }
+
+        let (tuning, described): (Vec<&Entry>, Vec<&Entry>) =
+            entries.into_iter().partition(|entry| entry.key.has(Mark::Tuning));
+        text.push_str(&table(described));
+        text.push_str(&tuning_keys(&tuning));
     }
-    text + &derived_defaults()
+
+    let _ = write!(
+        text,
+        "\n## Defaults that follow from the memory\n\n\
+         A default with the note \"by memory\" follows from `limits.memory_bytes`. Its four values are those for {}.\n\
+         The quota is that of a cluster with one protocol. `conclave config keys` has these values for the tuning keys too, \
+         and [Sizing](sizing.md) has the rules.\n",
+        MEMORIES.join(", ")
+    );
+    text
 }
 
-/// The defaults with some values of `limits.memory_bytes`.
-fn derived_defaults() -> String {
-    let sized = ["256MiB", "1GiB", "4GiB", "16GiB"].map(|memory| {
-        let mut configuration = Configuration::default();
-        configuration.read("limits.memory_bytes", memory).expect("it is within the range");
-        configuration.derive_defaults();
-        configuration
-    });
-    let row = |key| format!("| `{key}` | {} |\n", sized.each_ref().map(|one| one.show(key)).join(" | "));
-    format!(
-        "\n## Defaults that follow from the memory\n\n[Sizing](sizing.md) has the rules. \
-         The quota is that of a cluster with one protocol.\n\n{}|---|---|---|---|---|\n{}",
-        row("limits.memory_bytes"),
-        sized[0].derived_keys().into_iter().map(row).collect::<String>()
-    )
+fn is_of_every_protocol(key: &KeyDescription) -> bool {
+    key.marks.iter().any(|mark| matches!(mark, Mark::EveryProtocol { .. }))
+}
+
+fn table(entries: Vec<&Entry>) -> String {
+    let mut text = "| key | allowed | default | meaning |\n|---|---|---|---|\n".to_owned();
+    for (name, row) in grouped(entries, |entry| entry.row().0) {
+        let (_, help) = row[0].row();
+        let allowed = cell(&row, |entry| entry.key.allowed.clone());
+        let default = cell(&row, Entry::defaults);
+        let _ = writeln!(text, "| `{name}` | {allowed} | {default} | {help} |");
+    }
+    text
+}
+
+/// A cell of a row that several keys may share: the value of most of them, and then each other value with its section.
+fn cell(row: &[&Entry], value_of: impl Fn(&Entry) -> String) -> String {
+    let values: Vec<String> = row.iter().map(|&entry| value_of(entry)).collect();
+    let usual = values.iter().find(|&value| 2 * values.iter().filter(|&other| other == value).count() > values.len());
+
+    let mut parts: Vec<String> = usual.into_iter().cloned().collect();
+    for (entry, value) in row.iter().zip(&values) {
+        if Some(value) != usual {
+            parts.push(format!("`[{}]` {value}", section_of(entry.key.name)));
+        }
+    }
+    parts.join("; ")
+}
+
+/// The names of tuning keys. `tidy` learns them from lines that have nothing but names.
+fn tuning_keys(entries: &[&Entry]) -> String {
+    if entries.is_empty() {
+        return String::new();
+    }
+
+    let names: Vec<String> = entries.iter().map(|entry| format!("`{}`", entry.key.name)).collect();
+    let lines: Vec<String> = names.chunks(3).map(|line| line.join(", ")).collect();
+    format!("\nTuning keys:\n{}\n", lines.join(",\n"))
 }
 
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeSet;
 
-    use super::{COMMON_KEYS, section_of, sections};
+    use super::{COMMON_KEYS, entries, listing, page};
 
     #[test]
-    fn each_common_key_exists_in_the_section_that_it_links_to() {
-        let sections = sections();
+    fn each_common_key_exists() {
+        let entries = entries();
         for (name, _) in COMMON_KEYS {
-            let section = sections.iter().find(|(_, keys)| keys.iter().any(|(key, _)| key.name == name));
-            assert_eq!(section.map(|(section, _)| *section), Some(section_of(name)), "{name}");
+            assert!(entries.iter().any(|entry| entry.key.name == name), "{name}");
         }
         assert_eq!(BTreeSet::from(COMMON_KEYS.map(|(name, _)| name)).len(), COMMON_KEYS.len(), "a key stands twice");
+    }
+
+    #[test]
+    fn the_page_names_each_key_and_the_listing_has_it_in_full() {
+        let page = page();
+        let listing = listing();
+        for entry in entries() {
+            let key = entry.key;
+            assert!(page.contains(&format!("`{}`", entry.row().0)), "{}", key.name);
+            assert!(
+                listing.contains(&format!("{}\n    {}\n    allowed: {}", key.name, key.help, key.allowed)),
+                "{}",
+                key.name
+            );
+        }
+        assert!(page.contains("| `PROTOCOL.connections` | 0 to 10000000 | 0; `[kafka]` 10000 |"));
+        assert!(!page.contains("| `etcd.connections` |") && !page.contains("| `etcd.watch_batch_bytes` |"));
     }
 }
