@@ -352,16 +352,6 @@ fn the_example_in_the_reference_is_a_file_without_faults() {
 }
 
 #[test]
-fn the_reference_page_is_current() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/configuration.md");
-    let written = std::fs::read_to_string(&path).expect("docs/configuration.md exists");
-    let page = page();
-    let stale = written.lines().zip(page.lines()).find(|(old, new)| old != new);
-    let current = written == page;
-    assert!(current, "{stale:?}\nwrite it anew: cargo run -- config keys --markdown > docs/configuration.md");
-}
-
-#[test]
 fn only_what_all_members_share_can_be_set_on_all() {
     assert_eq!(settable_on_all("timing.heartbeat", "20ms"), Ok(()));
     assert_eq!(

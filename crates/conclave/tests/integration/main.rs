@@ -2,6 +2,7 @@
 
 mod crash_sites;
 mod etcd_client;
+mod generated;
 mod healing;
 mod init_again;
 mod kit;

@@ -25,7 +25,6 @@ mod everyday;
 mod failover;
 mod flags;
 mod full_disk;
-mod generated;
 mod import_check;
 mod joining;
 mod kafka;

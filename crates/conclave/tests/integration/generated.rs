@@ -1,22 +1,23 @@
-//! Generated texts: the manual's pages of commands and of metrics, and the completions for shells.
+//! Generated texts: the manual's pages of keys, commands and metrics, and the completions for shells.
+
+#![expect(clippy::unwrap_used, reason = "a test states what must hold; when it does not, a panic is the report")]
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::process::CommandExt as _;
+use std::path::Path;
 use std::process::Command;
 
-use conclave_e2e::ensemble::Ensemble;
-use conclave_e2e::process::output_of;
-use conclave_e2e::{admin, binary};
-use test_kit::Wait;
+use anyhow::{Context as _, ensure};
+use serde_json::Value;
+use test_kit::{MemberProcess, Wait, http_request};
 
-use crate::manual::root;
+use crate::status;
 
-const REGENERATE: &str =
-    "cargo build --features s3 && CONCLAVE_WRITE_PAGES=1 cargo test -p conclave-e2e --test cluster generated::";
+const REGENERATE: &str = "CONCLAVE_WRITE_PAGES=1 cargo test -p conclave --test integration generated::";
 
 /// Fails unless the page has this text. With `CONCLAVE_WRITE_PAGES`, it writes the page.
 fn assert_current(name: &str, text: &str) {
-    let path = root().join("docs").join(name);
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs").join(name);
     if std::env::var_os("CONCLAVE_WRITE_PAGES").is_some() {
         std::fs::write(&path, text).unwrap();
     }
@@ -25,10 +26,20 @@ fn assert_current(name: &str, text: &str) {
     assert!(written == text, "docs/{name} is stale: {stale:?}\nwrite it anew: {REGENERATE}");
 }
 
+/// The output of a command that must succeed.
+fn output_of(command: &mut Command) -> String {
+    let output = command.output().unwrap();
+    assert!(output.status.success(), "{command:?} failed: {}", String::from_utf8_lossy(&output.stderr));
+    String::from_utf8(output.stdout).unwrap()
+}
+
 fn conclave(words: &[&str]) -> String {
-    let mut command = Command::new(binary());
-    command.arg0("conclave").args(words).env_clear().env("COLUMNS", "100");
-    output_of(&mut command, "").unwrap()
+    output_of(crate::conclave().arg0("conclave").args(words).env_clear().env("COLUMNS", "100"))
+}
+
+#[test]
+fn the_page_of_keys_is_current() {
+    assert_current("configuration.md", &conclave(&["config", "keys", "--markdown"]));
 }
 
 /// The help of one command, in pieces: each option with its description, and each other line.
@@ -172,7 +183,7 @@ fn completions_know_nested_commands_and_those_of_protocols() {
         );
         let script = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&script, conclave(&["completions", "bash"]) + &ask).unwrap();
-        assert_eq!(output_of(Command::new("bash").arg(script.path()), "").unwrap().trim(), expected);
+        assert_eq!(output_of(Command::new("bash").arg(script.path())).trim(), expected);
     }
 }
 
@@ -269,23 +280,41 @@ fn table(page: &str) -> String {
     text
 }
 
+/// The body of a page of an admin address.
+fn get(admin: &str, path: &str) -> anyhow::Result<String> {
+    let answer = http_request(admin, &format!("GET {path}"), "")?;
+    let (head, body) = answer.split_once("\r\n\r\n").context("the answer has no body")?;
+    ensure!(head.starts_with("HTTP/1.0 200"), "{answer}");
+    Ok(body.to_owned())
+}
+
+fn is_leader(admin: &str) -> bool {
+    status(admin).is_some_and(|report| report["role"] == "leader")
+}
+
 #[test]
 fn the_page_of_metrics_is_current() {
-    let ensemble = Ensemble::start(3).unwrap();
+    let folder = tempfile::tempdir().unwrap();
+    let (mut dev, line) = MemberProcess::dev(&mut crate::conclave(), &folder.path().join("cluster"), 3, &[]).unwrap();
+    let described: Value = serde_json::from_str(&line).unwrap();
+    let members = described["members"].as_array().unwrap();
+    let admins: Vec<&str> = members.iter().map(|member| member["admin"].as_str().unwrap()).collect();
+
     let mut text = METRICS_HEAD.to_owned();
-    let (_, index) = admin::get(&ensemble.members()[0].admin, "/").unwrap();
+    let index = get(admins[0], "/").unwrap();
     let listed = index.lines().filter_map(|line| line.trim().split_once(" metrics of "));
     let listed = listed.filter(|(path, _)| path.starts_with("/metrics/"));
     for (path, title) in [("/metrics", "Member")].into_iter().chain(listed) {
         let path = path.trim();
         let page = Wait::new(&format!("{path} of the leader")).until(|| -> anyhow::Result<String> {
-            let leader = ensemble.member(&ensemble.leader_known_by("m1")?);
-            let (code, page) = admin::get(&leader.admin, path)?;
-            anyhow::ensure!(code == 200 && admin::status(&leader.admin)?["role"] == "leader", "{code} {page}");
+            let leader = admins.iter().copied().find(|admin| is_leader(admin)).context("no member leads")?;
+            let page = get(leader, path)?;
+            ensure!(is_leader(leader), "the leader has changed");
             Ok(page)
         });
         text += &format!("\n## {title}\n\n`{path}`\n\n{}", table(&page.unwrap()));
     }
-    ensemble.stop().unwrap();
+
+    assert!(dev.stop().success(), "{}", dev.log());
     assert_current("metrics.md", &text);
 }
