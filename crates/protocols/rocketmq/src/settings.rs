@@ -58,7 +58,7 @@ const LISTENER_KEYS: &[SettingKey<RocketMqSettings>] = frontend::listener_keys!(
     tls_key: "RocketMQ: `tls.server.keyPath`.",
     tls_client_authorities: "RocketMQ: `tls.server.trustCertPath`.",
     tls_client_optional: "RocketMQ: `tls.server.need.client.auth=optional`.",
-    tls_mode: "With a certificate, the default is `optional`. RocketMQ: `tls.server.mode`.",
+    tls_mode: "With its own certificate, `auto` is `optional`. RocketMQ: `tls.server.mode`.",
 });
 
 /// All keys.

@@ -50,7 +50,7 @@ impl Summary {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Severity {
-    /// Clients fail now.
+    /// An operator must act now: clients fail or soon will, or data are at risk.
     Critical,
     /// Redundancy is reduced, or a limit is near.
     Warning,

@@ -13,7 +13,7 @@ use conclave_e2e::{admin, tool};
 use serde_json::Value;
 
 use super::manual;
-use super::site::{METRICS_PORT, WORKSTATION};
+use super::site::WORKSTATION;
 
 const PORT: u16 = 9090;
 const FOLDER: &str = ".prometheus";
@@ -48,7 +48,6 @@ fn write_job(machines: &Machines, unserved: Option<&str>) -> anyhow::Result<()> 
 
     let is_served = |targets: &&str| unserved.is_none_or(|name| !targets.contains(&format!("/metrics/{name}")));
     let job = job.split(TARGETS).filter(is_served).collect::<Vec<_>>().join(TARGETS);
-    let job = job.replace(":2379", &format!(":{METRICS_PORT}"));
 
     let global = format!("global: {{ scrape_interval: {INTERVAL}, scrape_timeout: {INTERVAL} }}");
     let file = machines.home().join(FOLDER).join("prometheus.yml");
