@@ -1,4 +1,4 @@
-//! Compressed files and archives, recognised by their first bytes, so that no reader calls them damaged. Knows no other format.
+//! Compressed files and archives, recognised by their first bytes, so that no reader calls them damaged.
 
 use std::fs::File;
 use std::io::{self, Read as _};

@@ -1,4 +1,4 @@
-//! The kinds of value that a key can have: how each is read, shown and bounded. Knows no key and no file.
+//! The kinds of value that a key can have: how each is read, shown and bounded.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Keys that bound memory: how their defaults follow from `limits.memory_bytes`. Knows none of them.
+//! Keys that bound memory: how their defaults follow from `limits.memory_bytes`.
 
 use crate::MIB;
 

@@ -1,5 +1,5 @@
 //! The settings of one protocol, for a program that does not know their type: it finds a key by its name, reads and shows its
-//! value, and hands the whole back to the protocol. Knows no file.
+//! value, and hands the whole back to the protocol.
 
 use std::any::Any;
 use std::fmt::{self, Debug, Formatter};

@@ -1,4 +1,4 @@
-//! Text files as editors save them: byte order marks, UTF-16, line ends of other systems. Knows no format.
+//! Text files as editors save them: byte order marks, UTF-16, line ends of other systems.
 
 use std::fs::File;
 use std::io::Read as _;
@@ -46,7 +46,7 @@ fn first_damage(text: &str) -> Option<(usize, usize)> {
     (1..).zip(text.lines()).find_map(|(number, line)| {
         let (before, _) = line.split_once(char::REPLACEMENT_CHARACTER)?;
         let is_comment = has_note(before) || before.trim_start().starts_with(['#', '!', ';']);
-        (!is_comment).then(|| (number, before.chars().count() + 1))
+        if is_comment { None } else { Some((number, before.chars().count() + 1)) }
     })
 }
 

@@ -125,7 +125,8 @@ fn is_hash(password: &str) -> bool {
 fn quoted(text: &str) -> Option<&str> {
     let quote = text.chars().next().filter(|first| matches!(first, '"' | '\''))?;
     let (inner, rest) = text[1..].split_once(quote)?;
-    (rest.is_empty() || rest.starts_with(char::is_whitespace) && rest.trim_start().starts_with('#')).then_some(inner)
+    let is_comment = rest.starts_with(char::is_whitespace) && rest.trim_start().starts_with('#');
+    if rest.is_empty() || is_comment { Some(inner) } else { None }
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! The facts that the program reads from the values of a section, without knowing their type. Knows no key.
+//! The facts that the program reads from the values of a section, without knowing their type.
 
 use std::any::Any;
 use std::path::Path;

@@ -1,5 +1,4 @@
-//! The certificate authorities that a system trusts: originals fall back to them, so their translations name the file. Knows no
-//! key.
+//! The certificate authorities that a system trusts: originals fall back to them, so their translations name the file.
 
 use std::path::Path;
 

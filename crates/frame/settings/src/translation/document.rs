@@ -1,5 +1,5 @@
 //! Our configuration as it grows out of a translation: keys within their ranges, members with all their addresses, remarks, and
-//! the check that every member makes when it starts. Knows no original.
+//! the check that every member makes when it starts.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;

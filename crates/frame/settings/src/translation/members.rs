@@ -1,4 +1,4 @@
-//! The members of a translation whose original has no port for peers. A translator gives hosts and ports. Knows no original.
+//! The members of a translation whose original has no port for peers. A translator gives hosts and ports.
 
 use super::document::PEER_PORT;
 use super::{Address, Document, LOOPBACK_HOST, ListedMember, host_of, is_any};

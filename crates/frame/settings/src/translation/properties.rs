@@ -1,4 +1,4 @@
-//! Java's properties, the format of the configuration files of Java servers: comments, separators, escapes, lines that go on. Knows no key.
+//! Java's properties, the format of the configuration files of Java servers: comments, separators, escapes, lines that go on.
 
 use super::{SourceSetting, note};
 use crate::text::plain_characters;

@@ -1,4 +1,4 @@
-//! Large requests: the limits that one goes through on its way, and the largest that fits through all of them. Knows no protocol.
+//! Large requests: the limits that one goes through on its way, and the largest that fits through all of them.
 
 use super::Document;
 

@@ -1,5 +1,4 @@
-//! One value of an original configuration with the place where it stands, so that every remark can name it. Knows no format
-//! and no key.
+//! One value of an original configuration with the place where it stands, so that every remark can name it.
 
 use std::collections::BTreeMap;
 

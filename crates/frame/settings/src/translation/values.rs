@@ -1,5 +1,4 @@
 //! Values as Go's flag package and Java's properties read them: yes and no, whole numbers, addresses, notes.
-//! Knows no key.
 
 use plumbing::address::{HostPort, bare};
 
