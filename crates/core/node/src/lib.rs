@@ -77,7 +77,9 @@ pub use options::{Encryption, Options};
 pub use pending::Pending;
 pub use port::BoundPort;
 pub use questions::{Answers, QUESTION_BYTES_MAX};
-pub use resolver::{LOOKUP_TIMEOUT, LookupError, Resolver, connect, connect_to_any, resolve};
+pub use resolver::{
+    LOOKUP_TIMEOUT, LookupError, Resolver, connect, connect_to_any, connect_within, resolve, resolve_ahead,
+};
 pub use restart::Unconfirmed;
 pub use shell::{
     Fatal, RecoveryError, Running, StartError, check_data_folder, forbid_large_pages, held_bytes, lower_priority,

@@ -29,6 +29,8 @@ use crate::LogThrottle;
 
 /// The wait of a caller without a limit of its own. The system needs seconds to fail over to the next DNS server.
 pub const LOOKUP_TIMEOUT: Duration = Duration::from_secs(30);
+/// The wait of [`resolve_ahead`]. The system asks its second name server after five seconds.
+const AHEAD_TIMEOUT: Duration = Duration::from_secs(7);
 /// The wait for a look-up, if the name has known addresses.
 const REFRESH_TIMEOUT: Duration = Duration::from_millis(100);
 /// The head start of each address of a name. RFC 8305 recommends this time.
@@ -231,17 +233,36 @@ pub async fn resolve(address: &str, limit: Duration) -> Result<Vec<SocketAddr>, 
     SHARED.resolve(address, limit).await
 }
 
+/// Looks `host:port` up before an exchange with a short time limit, which a silent name server would use up. [`connect`] reuses the answer.
+///
+/// # Errors
+/// Neither of the first two name servers gives an address, and none is known.
+pub async fn resolve_ahead(address: &str) -> Result<(), LookupError> {
+    resolve(address, AHEAD_TIMEOUT).await.map(drop)
+}
+
 /// Looks `host:port` up, and connects to [any of its addresses](connect_to_any). The caller limits the time.
 ///
 /// # Errors
-/// The name has no address, or the last of its addresses fails.
+/// The name has no address, or all of its addresses fail.
 pub async fn connect(address: &str) -> io::Result<TcpStream> {
-    let mut found = resolve(address, LOOKUP_TIMEOUT).await?;
+    connect_within(address, Duration::MAX).await
+}
+
+/// [`connect`] with a time limit, which begins after the look-up.
+///
+/// # Errors
+/// The name has no address, or none of its addresses accepts in time.
+pub async fn connect_within(address: &str, limit: Duration) -> io::Result<TcpStream> {
+    let found = resolve(address, LOOKUP_TIMEOUT).await?;
+    let connected = timeout(limit, connect_to_any(&found)).await;
+    let connected = connected.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
+
     // The wildcard stands for this machine, which may have no IPv6.
-    if let Some(wildcard) = found.iter().find(|found| found.ip() == Ipv6Addr::UNSPECIFIED).copied() {
-        found.push((Ipv4Addr::LOCALHOST, wildcard.port()).into());
+    match found.iter().find(|found| found.ip() == Ipv6Addr::UNSPECIFIED) {
+        Some(wildcard) if connected.is_err() => TcpStream::connect((Ipv4Addr::LOCALHOST, wildcard.port())).await,
+        _ => connected,
     }
-    connect_to_any(&found).await
 }
 
 /// Connects to the first address that accepts. The caller limits the time.
@@ -249,7 +270,7 @@ pub async fn connect(address: &str) -> io::Result<TcpStream> {
 /// The next attempt begins when one fails, or after a short head start. So a silent address only delays the connection.
 ///
 /// # Errors
-/// All addresses fail. The error is the last one.
+/// All addresses fail. The error is a refusal only if each one refuses, because callers take that for a stopped server.
 pub async fn connect_to_any(addresses: &[SocketAddr]) -> io::Result<TcpStream> {
     if let [only] = addresses {
         return TcpStream::connect(only).await;
@@ -257,7 +278,7 @@ pub async fn connect_to_any(addresses: &[SocketAddr]) -> io::Result<TcpStream> {
 
     let mut untried = addresses.iter();
     let mut attempts = JoinSet::new();
-    let mut problem = io::Error::other("the name has no address");
+    let mut problem = None;
     loop {
         if let Some(&address) = untried.next() {
             attempts.spawn(TcpStream::connect(address));
@@ -265,9 +286,17 @@ pub async fn connect_to_any(addresses: &[SocketAddr]) -> io::Result<TcpStream> {
         let Ok(ended) = timeout(HEAD_START, attempts.join_next()).await else { continue };
         match ended.transpose()? {
             Some(Ok(socket)) => return Ok(socket),
-            Some(Err(error)) => problem = error,
-            None => return Err(problem),
+            Some(Err(error)) => problem = Some(reported(problem, error)),
+            None => return Err(problem.unwrap_or_else(|| io::Error::other("the name has no address"))),
         }
+    }
+}
+
+/// The error of a name, from those of two of its addresses.
+fn reported(earlier: Option<io::Error>, later: io::Error) -> io::Error {
+    match earlier {
+        Some(earlier) if later.kind() == io::ErrorKind::ConnectionRefused => earlier,
+        _ => later,
     }
 }
 
@@ -367,6 +396,17 @@ mod tests {
         let socket = test_kit::within(connect_to_any(&addresses)).await.unwrap();
         assert_eq!(socket.peer_addr().unwrap(), addresses[2]);
         assert_eq!(connect_to_any(&[closed; 2]).await.unwrap_err().kind(), io::ErrorKind::ConnectionRefused);
+
+        let limited = connect_within(&addresses[0].to_string(), Duration::from_millis(10)).await;
+        assert_eq!(limited.unwrap_err().kind(), io::ErrorKind::TimedOut);
+    }
+
+    #[test]
+    fn a_name_with_an_unreachable_address_does_not_refuse() {
+        use io::ErrorKind::{ConnectionRefused, HostUnreachable};
+        for [earlier, later] in [[ConnectionRefused, HostUnreachable], [HostUnreachable, ConnectionRefused]] {
+            assert_eq!(reported(Some(earlier.into()), later.into()).kind(), HostUnreachable);
+        }
     }
 
     #[tokio::test]

@@ -42,7 +42,7 @@ mod writer;
 pub use error::DataError;
 pub use folder::{Origin, ServerData, ServerFolder, Verification, read_folder};
 pub use nodes::{NodesRead, ServerNode, ServerNodes};
-pub use observer::{CatchUp, Observer, copy_from_leader, is_refusing};
+pub use observer::{CatchUp, Connect, Observer, copy_from_leader};
 pub use replay::Replay;
 pub use transaction::Transaction;
 pub use tree::{AccessEntry, DataTree, Lifetime, TreeChanges, Znode, ZnodeNumbers};

@@ -3,7 +3,7 @@
 
 use std::collections::VecDeque;
 use std::io::{self, BufReader, Read, Write};
-use std::net::{TcpStream, ToSocketAddrs as _};
+use std::net::TcpStream;
 use std::time::Duration;
 
 use crate::error::{DataError, invalid, unknown};
@@ -16,8 +16,8 @@ use crate::transaction::Transaction;
 /// A leader that sends nothing for this long is taken for gone.
 const IO_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// A machine that accepts no connection for this long is taken for gone.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+/// Opens a blocking connection to `host:port`, within a limited time.
+pub type Connect = fn(&str) -> io::Result<TcpStream>;
 
 /// The server ID of the copy. Those of servers are not negative.
 const SERVER_ID: i64 = -100;
@@ -49,30 +49,11 @@ const INFORM_AND_ACTIVATE: i32 = 19;
 ///
 /// # Errors
 /// None of the servers leads, or the leader does not send a whole tree.
-pub fn copy_from_leader(addresses: &[String]) -> Result<ServerData, DataError> {
-    let (observer, CatchUp::Tree(replay)) = Observer::join(addresses, None)? else {
+pub fn copy_from_leader(addresses: &[String], connect: Connect) -> Result<ServerData, DataError> {
+    let (observer, CatchUp::Tree(replay)) = Observer::join(addresses, None, connect)? else {
         unreachable!("an observer without data takes only a whole tree");
     };
     replay.finish(Origin::Leader(observer.address), Vec::new())
-}
-
-/// Whether no process listens at this address. A machine that does not answer proves nothing.
-#[must_use]
-pub fn is_refusing(address: &str) -> bool {
-    connect(address).is_err_and(|reason| reason.kind() == io::ErrorKind::ConnectionRefused)
-}
-
-/// A refusal is the error only if each address of the host refuses.
-fn connect(address: &str) -> io::Result<TcpStream> {
-    let mut failure = None;
-    for resolved in address.to_socket_addrs()? {
-        match TcpStream::connect_timeout(&resolved, CONNECT_TIMEOUT) {
-            Ok(stream) => return Ok(stream),
-            Err(reason) if reason.kind() == io::ErrorKind::ConnectionRefused && failure.is_some() => {}
-            Err(reason) => failure = Some(reason),
-        }
-    }
-    Err(failure.unwrap_or_else(|| io::Error::other("the host has no address")))
 }
 
 /// The data that bring an observer up to date.
@@ -99,7 +80,7 @@ impl Observer {
     ///
     /// # Errors
     /// None of the servers leads, or the leader does not send its data.
-    pub fn join(addresses: &[String], known: Option<u64>) -> Result<(Observer, CatchUp), DataError> {
+    pub fn join(addresses: &[String], known: Option<u64>, connect: Connect) -> Result<(Observer, CatchUp), DataError> {
         let mut refusals = Vec::new();
         for address in addresses {
             let stream = match connect(address) {
@@ -111,7 +92,7 @@ impl Observer {
             };
             let mut observer = Observer::on(stream, address).map_err(|reason| failure(address, &reason))?;
             let Some(catch_up) = observer.catch_up(known).map_err(|reason| failure(address, &reason))? else {
-                return Observer::join(addresses, None);
+                return Observer::join(addresses, None, connect);
             };
             if let CatchUp::Tree(replay) = &catch_up {
                 replay.verification().and_then(|_| replay.tree().require_whole())?;

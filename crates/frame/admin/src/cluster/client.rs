@@ -27,8 +27,6 @@ use crate::security::caller::is_local;
 pub(crate) const GET_TIMEOUT: Duration = Duration::from_secs(2);
 /// What is to be done may take as long as an election and its own time limit.
 pub(crate) const ORDER_TIMEOUT: Duration = Duration::from_secs(30);
-/// The system asks its second name server after five seconds.
-const NAME_TIMEOUT: Duration = Duration::from_secs(7);
 /// The most bytes that are read of an answer: a whole diary with all its lines is smaller.
 const ANSWER_BYTES_MAX: usize = 16 << 20;
 
@@ -82,8 +80,7 @@ impl std::error::Error for HttpError {}
 
 /// The JSON page at `path` of the member that listens on `address`.
 pub async fn get_json<T: DeserializeOwned>(address: &str, path: &str) -> anyhow::Result<T> {
-    // The short limit is for the member. A slow name server must not use it up, and the connection reuses this answer.
-    node::resolve(address, NAME_TIMEOUT).await.with_context(|| format!("cannot connect to {address}"))?;
+    node::resolve_ahead(address).await.with_context(|| format!("cannot connect to {address}"))?;
 
     let page = open(address, None, Request::get(path), String::new());
     decode(address, path, page, GET_TIMEOUT).await

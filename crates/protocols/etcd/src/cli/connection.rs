@@ -14,6 +14,7 @@ use tonic::transport::{Channel, ClientTlsConfig, Endpoint, Identity};
 use tonic::{Code, Request, Status};
 use x509_parser::parse_x509_certificate;
 
+use super::dial;
 use crate::Refusal;
 use crate::wire::etcdserverpb::auth_client::AuthClient;
 use crate::wire::etcdserverpb::kv_client::KvClient;
@@ -78,6 +79,15 @@ impl Access {
         self.endpoints.iter().map(|endpoint| url(endpoint, self.cacert.is_some())).collect()
     }
 
+    /// Looks the endpoints up, so that [`Access::reach`] need not wait for a name server. That call reports a failure.
+    pub(crate) async fn resolve_ahead(&self) {
+        for url in self.urls() {
+            if let Ok(url) = url.parse() {
+                let _ = node::resolve_ahead(&dial::address(&url)).await;
+            }
+        }
+    }
+
     /// The endpoints, for requests beside gRPC.
     pub(crate) fn old_servers(&self) -> Result<Vec<OldServer>, CommandError> {
         let identity = self.cert.as_deref().zip(self.key_file.as_deref());
@@ -125,7 +135,8 @@ impl Access {
         let mut reasons = Vec::new();
         let mut best = None::<(Health, &String, Channel)>;
         for endpoint in &self.endpoints {
-            match self.endpoint(endpoint, tls.as_ref())?.connect().await {
+            let made = self.endpoint(endpoint, tls.as_ref())?;
+            match dial::open(&url(endpoint, tls.is_some()), &made, CONNECTING).await {
                 Ok(channel) => {
                     let health = if self.endpoints.len() == 1 { Health::Serving } else { probe(&channel).await };
                     if best.as_ref().is_none_or(|(known, ..)| health > *known) {
@@ -157,7 +168,7 @@ impl Access {
     fn endpoint(&self, endpoint: &str, tls: Option<&ClientTlsConfig>) -> anyhow::Result<Endpoint> {
         let url = url(endpoint, tls.is_some());
         let made = Endpoint::from_shared(url.clone()).with_context(|| format!("invalid endpoint {endpoint}"))?;
-        let made = made.connect_timeout(CONNECTING).timeout(ANSWERING);
+        let made = made.timeout(ANSWERING);
         match tls {
             Some(tls) if url.starts_with("https://") => made.tls_config(tls.clone()).context("invalid TLS files"),
             None if url.starts_with("https://") => {

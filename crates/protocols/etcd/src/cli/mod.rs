@@ -3,6 +3,7 @@
 //! held, and that the next holder creates a later one. [`connection`] reaches a member.
 
 pub(crate) mod connection;
+mod dial;
 
 use std::io::Read as _;
 

@@ -285,6 +285,7 @@ impl Client {
         for place in (first..first + self.servers.len()).map(|place| place % self.servers.len()) {
             let server = &self.servers[place];
             let request = format!("{} {}{}{}", call.method, server.authority, server.context_path, call.path);
+            server.resolve_ahead().await;
             match tokio::time::timeout(self.timeout, server.exchange(call, token)).await {
                 Ok(Ok((head, body))) => {
                     // A server that starts or stops passes the next request on.
@@ -329,6 +330,14 @@ impl Server {
             ensemble_id: 0,
             idle: Mutex::default(),
         })
+    }
+
+    /// Keeps the look-up for a new connection out of the time for an answer. That connection reports a failure.
+    async fn resolve_ahead(&self) {
+        let needs_connection = lock(&self.idle).is_empty();
+        if needs_connection {
+            let _ = node::resolve_ahead(&format!("{}:{}", self.host, self.port)).await;
+        }
     }
 
     /// Uses a kept connection. If the server has closed that one, it takes a new one.

@@ -21,8 +21,8 @@ use super::connection::{Connection, LinkError, Unconfirmed};
 use super::encryption::connector;
 use crate::controller::{Address, Server, Topology};
 
-/// The time for each address of a name but the last, which has all the time that is left.
-const ADDRESS_TIMEOUT: Duration = Duration::from_secs(1);
+/// The time for each address of a name but the last, which has all the time that is left. A probe must reach its second address.
+const ADDRESS_TIMEOUT: Duration = Duration::from_millis(400);
 /// The wait for a look-up, if the row has the server's last IP address. A later answer serves the next connection.
 const REFRESH_TIMEOUT: Duration = Duration::from_millis(100);
 /// How long an answer of DNS vouches for an address. That is longer than the interval of polls, so even a slow answer serves one.
@@ -173,6 +173,8 @@ impl Dialer {
     }
 
     /// The error is [`LinkError::Refused`] only if each address of the name refuses.
+    ///
+    /// Unlike [`node::connect_to_any`], it tries one address at a time, because a [`Slot`] is the right to one socket.
     async fn socket(
         &self,
         address: &Address,

@@ -36,7 +36,8 @@ pub(crate) fn import(arguments: &ImportArguments, import: Import) -> Result<(Imp
     let scratch = import.scratch();
     let read = match &arguments.source {
         Some(folder) => zookeeper_data::read_folder(folder, arguments.log_dir.as_deref(), scratch),
-        None => zookeeper_data::copy_from_leader(&arguments.quorum).and_then(|copied| copied.into_nodes(scratch)),
+        None => zookeeper_data::copy_from_leader(&arguments.quorum, super::dial::connect)
+            .and_then(|copied| copied.into_nodes(scratch)),
     };
     rows_of(&read.map_err(|error| error.to_string())?, import)
 }

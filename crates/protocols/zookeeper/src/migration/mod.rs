@@ -2,6 +2,7 @@
 //! `conclave export zookeeper`. The crate `zkdata` knows their files and connections; here nodes become rows, and rows nodes.
 
 mod check;
+mod dial;
 mod export;
 mod follow;
 mod import;

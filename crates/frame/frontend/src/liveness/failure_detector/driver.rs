@@ -6,7 +6,6 @@ use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use tokio::net::TcpStream;
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, sleep_until};
@@ -164,7 +163,7 @@ impl<K: Ord + Clone> Drop for ConnectionGuard<K> {
 /// Opens a TCP connection to `host:port` and closes it at once. The look-up of a name may add half of `timeout`.
 pub async fn probe_port(address: &str, timeout: Duration) -> Outcome {
     let Ok(found) = node::resolve(address, timeout / 2).await else { return Outcome::Unresolved };
-    match tokio::time::timeout(timeout, TcpStream::connect(&found[..])).await {
+    match tokio::time::timeout(timeout, node::connect_to_any(&found)).await {
         Ok(Ok(_)) => Outcome::Answered,
         Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused => Outcome::Refused,
         Ok(Err(_)) | Err(_) => Outcome::Unanswered,

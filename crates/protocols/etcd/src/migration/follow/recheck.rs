@@ -21,11 +21,16 @@ pub(crate) async fn check_source(finished: &ImportStatus) -> Result<String, Stri
 
     let mut asked = JoinSet::new();
     for endpoint in endpoints {
-        asked.spawn(timeout(STATUS_TIMEOUT, async move {
-            let source = Source::reach(&Access::to(&endpoint)).await.ok()?;
-            let status = source.status().await.ok()?;
-            Some((endpoint, source, status))
-        }));
+        asked.spawn(async move {
+            let access = Access::to(&endpoint);
+            access.resolve_ahead().await;
+            let answer = async {
+                let source = Source::reach(&access).await.ok()?;
+                let status = source.status().await.ok()?;
+                Some((endpoint, source, status))
+            };
+            timeout(STATUS_TIMEOUT, answer).await
+        });
     }
     let answers = asked.join_all().await.into_iter().flatten().flatten();
 

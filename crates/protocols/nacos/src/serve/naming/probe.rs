@@ -14,6 +14,9 @@ use tokio::net::TcpStream;
 /// The longest head of a response that is read.
 const HEAD_BYTES: usize = 16 << 10;
 
+/// The most addresses of a name that one probe tries. Each silent one holds a socket, and clients choose the names.
+const ADDRESSES_MAX: usize = 4;
+
 /// The metadata services that are not link-local: Alibaba Cloud's, and those of AWS and Google Cloud on IPv6.
 const METADATA_SERVICES: [IpAddr; 3] = [
     IpAddr::V4(Ipv4Addr::new(100, 100, 100, 200)),
@@ -71,18 +74,11 @@ fn is_allowed(ip: IpAddr) -> bool {
 }
 
 async fn connect(found: Vec<SocketAddr>) -> Result<TcpStream, String> {
-    let mut failure = "the name has no address".to_owned();
-    for address in found {
-        if !is_allowed(address.ip()) {
-            failure = "link-local, multicast, unspecified and cloud metadata addresses are not checked".to_owned();
-            continue;
-        }
-        match TcpStream::connect(address).await {
-            Ok(stream) => return Ok(stream),
-            Err(error) => failure = error.to_string(),
-        }
+    let allowed: Vec<_> = found.into_iter().filter(|address| is_allowed(address.ip())).take(ADDRESSES_MAX).collect();
+    if allowed.is_empty() {
+        return Err("link-local, multicast, unspecified and cloud metadata addresses are not checked".to_owned());
     }
-    Err(failure)
+    node::connect_to_any(&allowed).await.map_err(|error| error.to_string())
 }
 
 /// The request of a check. The cluster's headers have the form `name:value|name:value`.
@@ -142,6 +138,20 @@ mod tests {
         // The name is too long for a query, so its look-up fails without a name server.
         let address = Address::new(&"m".repeat(64), 80, "DEFAULT");
         assert_eq!(probe(&address, &Cluster::default(), Duration::from_secs(3600)).await, None);
+    }
+
+    #[tokio::test]
+    async fn a_silent_first_address_only_delays_a_probe() {
+        // The system drops further attempts once the queue of a listener is full.
+        let silent = tokio::net::TcpSocket::new_v4().unwrap();
+        silent.bind((Ipv4Addr::LOCALHOST, 0).into()).unwrap();
+        let silent = silent.listen(0).unwrap();
+        let _queued = TcpStream::connect(silent.local_addr().unwrap()).await.unwrap();
+        let open = tokio::net::TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
+
+        let found = vec![silent.local_addr().unwrap(), open.local_addr().unwrap()];
+        let socket = test_kit::within(connect(found)).await.unwrap();
+        assert_eq!(socket.peer_addr().unwrap(), open.local_addr().unwrap());
     }
 
     #[test]

@@ -9,7 +9,6 @@ use std::time::Duration;
 
 use frontend::migration::live::ImportStatus;
 use tokio::task::JoinSet;
-use tokio::time::timeout;
 use zookeeper_data::ServerFolder;
 
 use super::WHOLE;
@@ -42,9 +41,12 @@ pub(crate) async fn check_source(finished: &ImportStatus) -> Result<String, Stri
 
         let mut asked = JoinSet::new();
         for address in addresses.split_terminator(',').map(str::to_owned) {
-            asked.spawn(timeout(CONNECT_TIMEOUT, async { node::connect(&address).await.ok().map(|_| address) }));
+            asked.spawn(async move {
+                node::resolve_ahead(&address).await.ok()?;
+                node::connect_within(&address, CONNECT_TIMEOUT).await.ok().map(|_| address)
+            });
         }
-        if let Some(address) = asked.join_all().await.into_iter().flatten().flatten().min() {
+        if let Some(address) = asked.join_all().await.into_iter().flatten().min() {
             return Err(format!("the ZooKeeper server at {address} runs again"));
         }
     }

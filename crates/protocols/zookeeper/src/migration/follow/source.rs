@@ -6,7 +6,9 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use tokio::sync::mpsc::{self, Receiver, Sender};
-use zookeeper_data::{CatchUp, DataError, Observer, Replay, Transaction, is_refusing};
+use zookeeper_data::{CatchUp, DataError, Observer, Replay, Transaction};
+
+use crate::migration::dial::{connect, is_refusing};
 
 /// Events that wait for the members. Further transactions wait at the leader.
 const WAITING_MAX: usize = 1024;
@@ -89,7 +91,7 @@ impl Source {
         let addresses: Vec<String> = self.servers.iter().map(|server| server.quorum.clone()).collect();
         let mut is_told = false;
         loop {
-            let error = match Observer::join(&addresses, self.known) {
+            let error = match Observer::join(&addresses, self.known, connect) {
                 Ok((observer, _)) if self.may_stop && self.known.is_none() && !self.is_running(observer.address()) => {
                     return self.tell(Event::Failed(format!(
                         "the leader at {} refuses connections to its second port: use the ports of its server.N line in zoo.cfg",
