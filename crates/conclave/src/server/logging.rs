@@ -35,6 +35,21 @@ const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 pub(crate) struct Logging(Arc<Queue>);
 
 impl Logging {
+    /// A log for the lines of another process. A thread writes them to `output`.
+    pub(crate) fn relay(output: impl Write + Send + 'static) -> io::Result<Logging> {
+        let queue = Arc::new(Queue::default());
+        let writer = queue.clone();
+        std::thread::Builder::new().name("stderr".into()).spawn(move || {
+            writer.serve(output, |lost| writer.push(format!("{lost} log lines dropped: {BLOCKED}\n").as_bytes()));
+        })?;
+        Ok(Logging(queue))
+    }
+
+    /// Adds a whole line without waiting. It is dropped and counted if too many wait.
+    pub(crate) fn push(&self, line: &[u8]) {
+        self.0.push(line);
+    }
+
     /// Waits until the lines so far are written, but not for long.
     pub(crate) fn settle(&self) {
         self.0.settle(FLUSH_TIMEOUT);

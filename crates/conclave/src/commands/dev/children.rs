@@ -4,8 +4,8 @@
 //! parent is the *thread* that started it, so [`Children::start`] must run on the main thread, which lives as long as the
 //! process. Members stand in process groups of their own: Ctrl-C at the terminal reaches `dev` alone, which stops them.
 
-use std::fs::{File, OpenOptions};
-use std::io::{BufRead as _, BufReader, PipeReader, Write as _};
+use std::fs::OpenOptions;
+use std::io::{BufRead as _, BufReader, Read, Write};
 use std::os::unix::process::ExitStatusExt as _;
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
@@ -18,6 +18,7 @@ use super::Event;
 use super::narration::ClusterState;
 use super::plan::{Plan, Planned};
 use crate::commands::common::parent_death;
+use crate::server::logging::Logging;
 
 /// What the members' keepers are to do.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd)]
@@ -98,8 +99,11 @@ fn spawn(plan: &Plan, member: &Planned) -> anyhow::Result<Running> {
     let errors = if plan.is_exposed {
         let (lines, errors) = std::io::pipe()?;
         let prefix = if plan.members.len() > 1 { format!("{}: ", member.name) } else { String::new() };
+        let output = Logging::relay(std::io::stderr())?;
         std::thread::Builder::new().name("log".to_owned()).spawn(move || {
-            pass_on(lines, log, &prefix);
+            pass_on(lines, log, &prefix, &output);
+            // This waits for the last lines.
+            drop(output);
             drop(passing_on);
         })?;
         Stdio::from(errors)
@@ -123,12 +127,12 @@ fn spawn(plan: &Plan, member: &Planned) -> anyhow::Result<Running> {
     Ok(Running { child, log_end })
 }
 
-/// Writes each line to the member's log, and behind `prefix` to standard error.
-fn pass_on(lines: PipeReader, mut log: File, prefix: &str) {
+/// Writes each line to the member's log, and behind `prefix` to `output`.
+fn pass_on(lines: impl Read, mut log: impl Write, prefix: &str, output: &Logging) {
     for line in BufReader::new(lines).split(b'\n').map_while(Result::ok) {
-        // A full disk or a closed output must not stop the other copy.
+        // A full disk or an unread output must not stop the other copy.
         let _ = log.write_all(&[&line[..], b"\n"].concat());
-        let _ = std::io::stderr().write_all(&[prefix.as_bytes(), &line, b"\n"].concat());
+        output.push(&[prefix.as_bytes(), &line, b"\n"].concat());
     }
 }
 
@@ -170,5 +174,22 @@ fn describe(status: ExitStatus) -> String {
         (None, Some(9)) => "was killed (signal 9)".to_owned(),
         (None, Some(signal)) => format!("was ended by signal {signal}"),
         (None, None) => "ended".to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_unread_output_does_not_stop_the_log_file() {
+        let (unread, output) = std::io::pipe().unwrap();
+        let output = Logging::relay(output).unwrap();
+        // More than the pipe and the queue hold.
+        let lines = ["first\n", &("x".repeat(1000) + "\n").repeat(3000)].concat();
+        let mut log = Vec::new();
+        pass_on(lines.as_bytes(), &mut log, "m1: ", &output);
+        assert_eq!(log.len(), lines.len());
+        assert_eq!(BufReader::new(unread).lines().next().unwrap().unwrap(), "m1: first");
     }
 }
