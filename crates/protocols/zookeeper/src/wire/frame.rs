@@ -9,7 +9,9 @@ use super::{OpCode, Reader, RequestHeader};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum FrameError {
     /// The announced frame is larger than allowed.
-    #[error("request too large: {length} bytes, zookeeper.max_request_bytes = {limit} (jute.maxbuffer)")]
+    #[error(
+        "request too large: {length} bytes, the limit is {limit}. See zookeeper.max_request_bytes (jute.maxbuffer)"
+    )]
     TooLarge {
         /// Announced length.
         length: u32,

@@ -209,6 +209,7 @@ async fn a_client_of_keeper_sends_requests_of_the_announced_size() {
         for (mut client, limit) in [(client, announced), (of_zookeeper, stated)] {
             client.raw.send(&u32::try_from(limit + 1).unwrap().to_be_bytes()).await;
             assert!(client.next().await.is_none(), "the connection closes beyond {limit}");
+            test_kit::line_with(&[&format!("the limit is {limit}. See zookeeper.max_request_bytes")]).await;
         }
     }
 }
