@@ -4,7 +4,8 @@
 //! after a silent one of its application was last heard takes that one's place.
 //!
 //! The instances of a cut zone must stay listed while the others restart or grow. So a successor has the same metadata `zone`, and is
-//! no successor if an instance of its application has just cancelled its registration.
+//! no successor if an instance of its application has just cancelled its registration. By default, clients send no zone.
+//! Such instances have successors only while too few are silent for a cut zone.
 
 use state::LeaseId;
 
@@ -12,7 +13,7 @@ use super::eureka::Stored;
 use super::{Decider, Reason};
 use crate::eureka::rows::{OWN, Recent, recent_key};
 use crate::eureka::{Registration, Scope, Status, mapping};
-use crate::presence::{Clients, Presence, Stage};
+use crate::presence::{Census, Clients, Presence, Stage};
 use crate::tables::{IDS, INSTANCES, RECENT, decode, key_of, service_of};
 
 /// The most instances of an application that one decision looks at. A deployment of a large one seldom starts a hold.
@@ -33,7 +34,7 @@ impl Decider<'_, '_> {
         let successor = renewing.iter().filter_map(|(key, _)| self.stored(key)).find(
             |Stored { registration, standing, .. }| {
                 let is_new = standing.status() == Status::Up && standing.up_milliseconds >= since;
-                is_new && !standing.has_replaced && is_same_zone(registration, &silent.registration)
+                is_new && !standing.has_replaced && self.may_replace(registration, &silent.registration)
             },
         );
         let Some(Stored { key, lease, registration, mut standing, client }) = successor else { return false };
@@ -53,7 +54,7 @@ impl Decider<'_, '_> {
         }
 
         let held = self.instances_in_stage(scope, &new.application, Stage::Held);
-        let is_near = |key: &[u8]| self.stored(key).is_some_and(|held| is_same_zone(&held.registration, new));
+        let is_near = |key: &[u8]| self.stored(key).is_some_and(|held| self.may_replace(new, &held.registration));
         let Some((_, lease)) = held.into_iter().rfind(|(key, _)| is_near(key)) else { return false };
         let Some(presence) = Presence::of(self.state(), Clients::Renewals, lease) else { return false };
 
@@ -65,6 +66,18 @@ impl Decider<'_, '_> {
             Reason { action: "is no longer held", cause, evidence: "no sign of life", is_routine: false },
         );
         true
+    }
+
+    /// Whether the start of `new` shows that `silent` is dead, and not cut off.
+    fn may_replace(&self, new: &Registration, silent: &Registration) -> bool {
+        let zone = new.metadata.get(mapping::ZONE);
+        if zone != silent.metadata.get(mapping::ZONE) {
+            return false;
+        }
+
+        // A cut third stays above a quarter until the new instances outnumber it. Two instances are no sign of a zone.
+        let census = Census::of(self.state(), Clients::Renewals);
+        zone.is_some() || census.silent <= 2 || census.silent * 4 < census.all
     }
 
     /// Whether the delta lists an instance of this application that its client has cancelled.
@@ -83,8 +96,4 @@ impl Decider<'_, '_> {
         let is_in_stage = |lease| self.state().get(IDS, &Clients::Renewals.key(stage, lease)).is_some();
         all.take(SEARCHED_INSTANCES).filter(|(_, lease)| is_in_stage(*lease)).collect()
     }
-}
-
-fn is_same_zone(one: &Registration, other: &Registration) -> bool {
-    one.metadata.get(mapping::ZONE) == other.metadata.get(mapping::ZONE)
 }

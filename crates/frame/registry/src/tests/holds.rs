@@ -18,13 +18,19 @@ const NONE: Range<u32> = 0..0;
 struct Fleet {
     ensemble: Ensemble,
     clients: Clients,
+    /// The metadata `zone` of Eureka's instances.
+    zone: Option<&'static str>,
     /// The leader's memory: the last touch of each lease.
     touched: BTreeMap<LeaseId, u64>,
 }
 
 impl Fleet {
     fn new(clients: Clients) -> Fleet {
-        let mut fleet = Fleet { ensemble: Ensemble::new(), clients, touched: BTreeMap::new() };
+        Fleet::in_zone(clients, None)
+    }
+
+    fn in_zone(clients: Clients, zone: Option<&'static str>) -> Fleet {
+        let mut fleet = Fleet { ensemble: Ensemble::new(), clients, zone, touched: BTreeMap::new() };
         fleet.ensemble.now = 120_000;
         // They register before an upgrade, and gain their protection by a sign of life.
         ALL.for_each(|port| fleet.register(port));
@@ -35,7 +41,11 @@ impl Fleet {
 
     fn register(&mut self, port: u32) {
         let done = match self.clients {
-            Clients::Renewals => self.ensemble.ask(own("a", &port.to_string(), port, Status::Up)),
+            Clients::Renewals => {
+                let mut request = own("a", &port.to_string(), port, Status::Up);
+                request.registration.metadata.extend(self.zone.map(|zone| ("zone".to_owned(), zone.to_owned())));
+                self.ensemble.ask(request)
+            }
             Clients::Beats => self.ensemble.ask(register("a", port, BEATS)),
             Clients::Sessions => self.ensemble.ask(publish("a", port.into(), &[port])),
         };
@@ -146,7 +156,7 @@ fn a_third_of_the_clients_is_held_only_for_eureka() {
 fn each_new_instance_of_eureka_replaces_one_silent_instance_of_its_application() {
     // The successors come at once, while the dead ones are late, or when they are held.
     for delay in [0, 50, 200] {
-        let mut fleet = Fleet::new(Clients::Renewals);
+        let mut fleet = Fleet::in_zone(Clients::Renewals, Some("a"));
         (1..8).for_each(|port| fleet.renew(port));
         fleet.pass(delay, 8..21);
         fleet.ensemble.ask(own("other", "1", 99, Status::Up)).unwrap();
@@ -165,7 +175,7 @@ fn each_new_instance_of_eureka_replaces_one_silent_instance_of_its_application()
 #[test]
 fn a_cut_zone_of_eureka_stays_while_other_instances_restart_or_another_zone_grows() {
     for delay in [0, 50, 200] {
-        let mut fleet = Fleet::new(Clients::Renewals);
+        let mut fleet = Fleet::in_zone(Clients::Renewals, Some("a"));
         (1..8).for_each(|port| fleet.renew(port));
         fleet.pass(delay, 8..21);
         let mut elsewhere = own("a", "21", 21, Status::Up);
@@ -177,6 +187,33 @@ fn a_cut_zone_of_eureka_stays_while_other_instances_restart_or_another_zone_grow
         }
         assert_eq!(fleet.pass(100, 8..22), 21, "after {delay} s");
     }
+}
+
+#[test]
+fn without_zones_new_instances_of_eureka_replace_a_fifth_but_not_a_cut_third() {
+    for delay in [0, 50, 200] {
+        for (silent, listed) in [(4, 20), (7, 27)] {
+            let mut fleet = Fleet::new(Clients::Renewals);
+            (1..=silent).for_each(|port| fleet.renew(port));
+            fleet.pass(delay, silent + 1..21);
+            (21..21 + silent).for_each(|port| fleet.register(port));
+            assert_eq!(fleet.pass(100, silent + 1..21 + silent), listed, "{silent} after {delay} s");
+        }
+    }
+}
+
+#[test]
+fn without_zones_two_of_four_instances_of_eureka_are_replaced() {
+    let mut fleet = Fleet::new(Clients::Renewals);
+    for port in 5..21 {
+        fleet.ensemble.ask(cancel("a", &port.to_string())).unwrap();
+    }
+    // The delta forgets the cancellations.
+    fleet.pass(600, 1..5);
+    assert_eq!(fleet.pass(200, 3..5), 4);
+
+    (5..7).for_each(|port| fleet.register(port));
+    assert_eq!(fleet.pass(1, 3..7), 4);
 }
 
 #[test]
