@@ -319,9 +319,8 @@ impl Shared {
 
 /// What can be sent before all of it is known: keys in their order, unfiltered.
 fn streamable(request: &RangeRequest) -> Result<(), Status> {
-    let natural = request.sort_order() == SortOrder::None
-        || (request.sort_order() == SortOrder::Ascend && request.sort_target() == SortTarget::Key);
-    if !natural {
+    // A target sorts without an order too. The next piece would then begin at a wrong key.
+    if request.sort_target() != SortTarget::Key || request.sort_order() == SortOrder::Descend {
         return Err(Status::unimplemented("RangeStream does not support custom sort orders"));
     }
     let filters =

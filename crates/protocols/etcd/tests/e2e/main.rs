@@ -160,6 +160,8 @@ async fn keys_are_written_read_and_streamed() {
     let mut pieces = live.kv().range_stream(all.clone()).await.unwrap().into_inner();
     let last = within(pieces.message()).await.unwrap().unwrap().range_response.unwrap();
     assert_eq!((last.kvs.len(), last.count, last.more, last.header.unwrap().revision), (4, 4, false, 5));
+    let by_value = RangeRequest { sort_target: 4, ..all.clone() };
+    assert_eq!(live.kv().range_stream(by_value).await.unwrap_err().code(), Code::Unimplemented);
     let refused = live.kv().range(RangeRequest { revision: 99, ..all }).await.unwrap_err();
     assert_eq!(refused.code(), Code::OutOfRange);
     assert_eq!(refused.message(), "etcdserver: mvcc: required revision is a future revision");
