@@ -4,6 +4,7 @@
 //! `docs/reference/etcd.md` lists the intended differences. [`deliberate`] leaves exactly these out of the comparison.
 
 mod generate;
+mod ranges;
 mod side;
 mod watching;
 
@@ -17,6 +18,7 @@ use conclave_e2e::etcd::server::RealServer;
 use tokio::runtime::Runtime;
 
 use self::generate::draw;
+use self::ranges::without_refused_stream;
 use self::side::Side;
 use crate::command_line::{numbers, say};
 use crate::oracle::shrink::shrink;
@@ -164,7 +166,10 @@ fn deliberate(step: &Step, theirs: &str, ours: &str) -> bool {
     // A range with `keys_only` has no leases in 3.7. Conclave keeps them, as 3.6 does.
     let differs_in_leases = || without_leases(theirs).eq(without_leases(ours));
     match &step.deed {
-        Action::Range(range) => range.keys_only && differs_in_leases(),
+        Action::Range(range) => {
+            let [theirs, ours] = [theirs, ours].map(|answer| without_refused_stream(range, ours, answer));
+            theirs == ours || (range.keys_only && without_leases(theirs).eq(without_leases(ours)))
+        }
         Action::Txn(transaction) => asks_keys_only(transaction) && differs_in_leases(),
         Action::Watches { writes, .. } => writes.iter().any(has_keys_only) && differs_in_leases(),
         // Conclave reads no token for this call.

@@ -23,6 +23,7 @@ use tonic::transport::Channel;
 use tonic::{Request, Status};
 
 use super::generate::{ROLES, USERS};
+use super::ranges::{STREAMED, joined_stream, ties_alike};
 
 /// Ids of leases that the client chooses are this and its slot.
 const OWN_LEASES: i64 = 1000;
@@ -154,14 +155,14 @@ impl Side {
         let answer = match &step.deed {
             Action::Range(range) => {
                 let request = self.by(user, self.range(range));
-                self.keys().range(request).await.map(|response| {
-                    let mut response = response.into_inner();
-                    let kvs = ties_alike(range, response.more, std::mem::take(&mut response.kvs));
-                    let answer = self.ranged(&response);
-                    let kvs: Vec<Answer> =
-                        kvs.into_iter().map(|kv| kv.map_or("tied".to_owned(), |kv| self.kv(&kv))).collect();
-                    format!("{answer} {kvs:?}")
-                })
+                let whole = self.keys().range(request).await.map(tonic::Response::into_inner);
+                let request = self.by(user, self.range(range));
+                let streamed = joined_stream(self.keys(), request).await;
+                let [whole, streamed] = [whole, streamed].map(|answer| match answer {
+                    Ok(response) => self.listed(range, response),
+                    Err(status) => refusal(&status),
+                });
+                Ok(format!("{whole}{STREAMED}{streamed}"))
             }
             Action::Put(put) => {
                 let request = self.by(user, self.put(put));
@@ -451,6 +452,14 @@ impl Side {
         format!("{key}={value} c{created} m{modified} v{} {}", kv.version, self.slot(kv.lease))
     }
 
+    /// The answer to a range of its own, whose keys may tie.
+    fn listed(&mut self, range: &Range, mut response: pb::RangeResponse) -> Answer {
+        let kvs = ties_alike(range, response.more, std::mem::take(&mut response.kvs));
+        let answer = self.ranged(&response);
+        let kvs: Vec<Answer> = kvs.into_iter().map(|kv| kv.map_or("tied".to_owned(), |kv| self.kv(&kv))).collect();
+        format!("{answer} {kvs:?}")
+    }
+
     fn ranged(&mut self, response: &pb::RangeResponse) -> Answer {
         let revision = self.revised(response.header.as_ref());
         let kvs: Vec<Answer> = response.kvs.iter().map(|kv| self.kv(kv)).collect();
@@ -480,34 +489,6 @@ impl Side {
         }
         format!("{revision} {} {answers:?}", response.succeeded)
     }
-}
-
-/// Keys that are equal in what is sorted by come in any order, since the real server's sorting is not stable: here they
-/// come in the order of their keys, and where a limit cuts through them they are only counted (`None`).
-fn ties_alike(range: &Range, more: bool, kvs: Vec<KeyValue>) -> Vec<Option<KeyValue>> {
-    let same = |one: &KeyValue, other: &KeyValue| match range.sort_target {
-        1 => one.version == other.version,
-        2 => one.create_revision == other.create_revision,
-        3 => one.mod_revision == other.mod_revision,
-        // Without values nobody can tell what was equal.
-        4 => range.keys_only || one.value == other.value,
-        _ => false,
-    };
-    let mut groups: Vec<Vec<KeyValue>> = Vec::new();
-    for kv in kvs {
-        match groups.last_mut().filter(|group| group.last().is_some_and(|last| same(last, &kv))) {
-            Some(group) => group.push(kv),
-            None => groups.push(vec![kv]),
-        }
-    }
-    let last = groups.len().saturating_sub(1);
-    let mut alike = Vec::new();
-    for (number, mut group) in groups.into_iter().enumerate() {
-        group.sort_by(|one, other| one.key.cmp(&other.key));
-        let cut = number == last && more && range.sort_target != 0;
-        alike.extend(group.into_iter().map(|kv| (!cut).then_some(kv)));
-    }
-    alike
 }
 
 fn delete(keys: &Keys, prev_kv: bool) -> pb::DeleteRangeRequest {
