@@ -94,9 +94,13 @@ pub(crate) static SUITES: &[Suite] = &[
     .tools(&[Etcd, ZooKeeper, Kafka, RocketMq, Redis, Utilities])
     .programs(&["systemctl"])
     .with_root(),
-    clients(Ci, "second-cluster", &["crates/testing/e2e/tests/cluster/second_cluster/"])
-        .tools(&[Helm, Utilities])
-        .with_root(),
+    clients(
+        Ci,
+        "second-cluster",
+        &["crates/testing/e2e/tests/cluster/second_cluster/", "crates/testing/e2e/tests/cluster/name_servers/"],
+    )
+    .tools(&[Helm, Utilities])
+    .with_root(),
     clients(Ci, "strangers", &["crates/testing/e2e/tests/cluster/strangers/"]).tools(&[Etcd, Utilities]).with_root(),
     clients(Ci, "tutorials-short", &[TUTORIAL_TESTS]).tools(&[Etcd, Redis, TutorialClients, Utilities]),
     Suite::new(Ci, "crash-sites", Tests(&["crates/conclave/tests/integration/crash_sites/"])),

@@ -41,6 +41,7 @@ mod moved_protocol;
 mod nacos;
 mod nacos_bridge;
 mod nacos_operations;
+mod name_servers;
 mod other_clients;
 mod packaging;
 mod pasted;

@@ -291,7 +291,7 @@ fn a_self_signed_server_is_trusted_if_the_authorities_hold_its_certificate() {
 }
 
 /// Answers one request as an empty bucket with object lock. Returns whether it took a full copy.
-fn answer_with_object_lock(mut stream: &TcpStream) -> Option<bool> {
+pub(crate) fn answer_with_object_lock(mut stream: &TcpStream) -> Option<bool> {
     let mut reader = BufReader::new(stream);
     let head: Vec<String> = reader.by_ref().lines().map_while(Result::ok).take_while(|line| !line.is_empty()).collect();
     let length = head.iter().find_map(|line| line.strip_prefix("content-length: ")?.parse().ok());
