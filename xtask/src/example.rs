@@ -50,6 +50,8 @@ pub(crate) fn run(root: &Path) -> anyhow::Result<ExitCode> {
     let kit = |arguments: &[&str]| {
         let mut cargo = Command::new("cargo");
         cargo.args(["test", "--package", "conclave", "--test", "integration", "kit::", "--target-dir"]).arg(&target);
+        // The kit would take that program, which lacks the counter.
+        cargo.env_remove("CONCLAVE_BINARY");
         must_succeed(cargo.args(arguments).current_dir(&tree))
     };
     let program = target.join("debug/conclave");
