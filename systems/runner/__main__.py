@@ -11,6 +11,7 @@ from .coordinators import ORIGINALS
 from .isolated import DEFAULT, ORIGINAL, Result
 
 RUNS = page.ROOT / "target/systems"
+PARTS = ["1/3", "2/3", "3/3"]
 
 
 def run(name: str, variant: str) -> str:
@@ -53,6 +54,7 @@ def main() -> int:
     names = isolated.names()
     parser = argparse.ArgumentParser(prog="cargo xtask systems", description=__doc__, allow_abbrev=False)
     parser.add_argument("names", nargs="*", type=str.lower, metavar="NAME", help=f"by default all: {', '.join(names)}")
+    parser.add_argument("--part", choices=PARTS, help="run only a third of the systems")
     modes = parser.add_mutually_exclusive_group()
     modes.add_argument("--original", action="store_true", help="run on the server that Conclave replaces")
     modes.add_argument("--memory", metavar="SIZE", help="set limits.memory_bytes, for example to 1GiB")
@@ -67,7 +69,10 @@ def main() -> int:
         return 0
     variant = ORIGINAL if arguments.original else arguments.memory or DEFAULT
     outcomes: dict[str, list[str]] = {}
-    for name in arguments.names or names:
+    chosen = arguments.names or names
+    if arguments.part:
+        chosen = chosen[PARTS.index(arguments.part) :: len(PARTS)]
+    for name in chosen:
         outcomes.setdefault(run(name, variant), []).append(name)
     for outcome, systems in outcomes.items():
         print(f"{len(systems)} {outcome}: {', '.join(systems)}")
