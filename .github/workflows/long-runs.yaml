@@ -1,4 +1,4 @@
-# Runs the long suites that have waited longest, and commits their record.
+# Runs the full forms of the suites that have waited longest, and commits their record.
 name: Long runs
 
 on:
@@ -13,6 +13,7 @@ concurrency: long-runs
 
 jobs:
   run:
+    # Most suites run on the package, whose link-time optimisation needs a runner with 24 GiB of memory. Name its label here.
     runs-on: ubuntu-24.04
     # The last suite may hang for three hours before it fails.
     timeout-minutes: 360

@@ -13,7 +13,8 @@ jobs:
   amd64:
     # Link-time optimisation needs a runner with 24 GiB of memory. Name its label here, and for arm64.
     runs-on: ubuntu-24.04
-    # The gate first trains the program, unless the long runs have cached a training of this version.
+    # The gate refuses unless the committed record has a pass of each full form under this minor version.
+    # It trains the program, unless the long runs have cached a training of this version.
     timeout-minutes: 300
     container:
       # The trials install the packages in namespaces of their own.
@@ -22,6 +23,7 @@ jobs:
     steps:
       - uses: actions/checkout@v4
         with:
+          # The gate builds the previous release, and counts the commits since each long run.
           fetch-depth: 0
           persist-credentials: false
       - uses: ./.github/actions/installers

@@ -42,8 +42,13 @@ pub(crate) fn head(root: &Path) -> anyhow::Result<String> {
     Ok(output(root, &["rev-parse", "--short=8", "HEAD"])?.trim().to_owned())
 }
 
+/// The number of commits that `HEAD` has, and this commit lacks.
+pub(crate) fn commits_since(root: &Path, commit: &str) -> anyhow::Result<u64> {
+    Ok(output(root, &["rev-list", "--count", &format!("{}..HEAD", resolve(root, commit)?)])?.trim().parse()?)
+}
+
 /// The files of the working tree that differ from a commit, also new ones.
-pub(crate) fn changed_since(root: &Path, commit: &str) -> anyhow::Result<Vec<String>> {
+fn changed_since(root: &Path, commit: &str) -> anyhow::Result<Vec<String>> {
     let mut files = paths(root, &["diff", "--name-only", "--no-renames", "-z", commit, "--"])?;
     files.extend(paths(root, &["ls-files", "-z", "--others", "--exclude-standard"])?);
     Ok(files)

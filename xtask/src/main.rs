@@ -49,9 +49,9 @@ struct Arguments {
 enum Command {
     /// Run the quick tests, which need only Rust and a C compiler; options choose further suites
     Test(test::Options),
-    /// Build the packages for this machine, and test their program; a second run continues the first. Needs root
+    /// Build the packages for this machine, and test their program, if all full forms have passed; a second run continues the first. Needs root
     Release,
-    /// Run the long suites that have waited longest, and record their results
+    /// Run the full forms of the suites that have waited longest, and record their results
     LongRuns(test::rotation::Options),
     /// Check the repository: dependencies between crates, file heads and sizes, words, libraries
     Tidy,

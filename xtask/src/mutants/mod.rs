@@ -38,7 +38,7 @@ const SIMULATED: u64 = 99;
 /// How much is asked for.
 #[derive(Args, Clone)]
 pub(crate) struct Wishes {
-    /// Run the golden scripts only, with the bugs of the consensus core (the suite `mutants-scripts`)
+    /// Run the golden scripts only, with the bugs of the consensus core
     #[arg(long)]
     scripts: bool,
     /// Only the bugs whose name contains this

@@ -1,7 +1,7 @@
-//! `cargo xtask release`: builds the packages for this machine once, and runs the suites of the tier `Release` on their program.
+//! `cargo xtask release`: builds the packages for this machine once, and runs the short forms of the tier `Release` on their program.
 //!
 //! A second run continues the first: Cargo keeps the build, and the journal the suites that have passed.
-//! The gate repeats nothing of `.ci/run`, and only reads the results of the long runs.
+//! The gate repeats nothing of `.ci/run`, and only reads the results of the full forms: each must have passed under this minor version.
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -10,33 +10,34 @@ use std::time::Instant;
 use anyhow::ensure;
 
 use super::journal::{Entry, Journal, is_page};
-use super::record::Record;
-use super::suite::{Suite, Tier};
+use super::record::{Record, VERSION};
+use super::suite::{Job, Tier};
 use super::suites::SUITES;
-use super::{check_machine, run_suites, runner, step};
+use super::{check_machine, run_jobs, runner, step};
 use crate::screen::say;
 use crate::{git, package};
 
 pub(crate) async fn run(root: PathBuf) -> anyhow::Result<ExitCode> {
     let begin = Instant::now();
     let record = Record::read(&root)?;
-    say(&record.report());
-    record.check()?;
-    let suites: Vec<&Suite> = SUITES.iter().filter(|suite| suite.tier == Tier::Release).collect();
-    check_machine(&suites)?;
+    say(&record.report(&root));
+    record.check_complete(VERSION)?;
+    let jobs = SUITES.iter().filter_map(|suite| suite.short_job(Tier::Release));
+    let jobs: Vec<Job> = jobs.map(|job| Job { is_packaged: true, ..job }).collect();
+    check_machine(&jobs)?;
     let commit = git::head(&root)?;
     git::ensure_at(&root, &commit, |_| false)?;
 
     // The clients are built with a low priority, on the core that link-time optimisation leaves idle.
-    tokio::try_join!(build_packages(&root), runner::prepare(&root, &suites))?;
+    tokio::try_join!(build_packages(&root), runner::prepare(&root, &jobs))?;
     say(&format!("\nThe builds took {} s.", begin.elapsed().as_secs()));
 
     git::ensure_at(&root, &commit, is_page)?;
     let mut journal = Journal::new();
-    for suite in &suites {
-        journal.insert(suite.name, Entry::open(&root, suite)?);
+    for job in &jobs {
+        journal.insert(job.name, Entry::open(&root, *job)?);
     }
-    if run_suites(&root, &suites, &journal, true).await? != ExitCode::SUCCESS {
+    if run_jobs(&root, &jobs, &journal, true).await? != ExitCode::SUCCESS {
         return Ok(ExitCode::FAILURE);
     }
     git::ensure_at(&root, &commit, is_page)?;

@@ -12,7 +12,7 @@ use anyhow::Context as _;
 
 use super::count::Count;
 use super::record;
-use super::suite::{Suite, Tier};
+use super::suite::Job;
 use crate::{fingerprint, package};
 
 const FOLDER: &str = "target/passed-suites";
@@ -30,15 +30,15 @@ pub(super) type Journal<'a> = BTreeMap<&'static str, Entry<'a>>;
 /// The place of one suite in the journal.
 pub(super) struct Entry<'a> {
     root: &'a Path,
-    suite: &'a Suite,
+    job: Job,
     /// The fingerprint of its inputs when the entry was opened.
     inputs: String,
 }
 
 impl<'a> Entry<'a> {
     /// Opens the entry before the suite's builds begin. It fails outside a repository.
-    pub(super) fn open(root: &'a Path, suite: &'a Suite) -> anyhow::Result<Entry<'a>> {
-        Ok(Entry { root, suite, inputs: inputs(root, suite)? })
+    pub(super) fn open(root: &'a Path, job: Job) -> anyhow::Result<Entry<'a>> {
+        Ok(Entry { root, job, inputs: inputs(root, job)? })
     }
 
     /// The outcome of the suite's last run, if that has passed on the same inputs.
@@ -51,14 +51,14 @@ impl<'a> Entry<'a> {
 
     /// Notes the end of a run. After an edit it does not count: the suite may have been built from either source.
     pub(super) fn note(&self, Outcome { count, took }: Outcome) -> anyhow::Result<()> {
-        let counts = count.failed == 0 && inputs(self.root, self.suite).is_ok_and(|inputs| inputs == self.inputs);
+        let counts = count.failed == 0 && inputs(self.root, self.job).is_ok_and(|inputs| inputs == self.inputs);
         let line = if counts { format!("{} {} {}", count.passed, took.as_secs(), self.inputs) } else { String::new() };
         let written = fs::create_dir_all(self.root.join(FOLDER)).and_then(|()| fs::write(self.file(), line));
         written.with_context(|| format!("cannot write to {FOLDER}"))
     }
 
     fn file(&self) -> PathBuf {
-        self.root.join(FOLDER).join(self.suite.name)
+        self.root.join(FOLDER).join(format!("{}.{}", self.job.name, self.job.form))
     }
 }
 
@@ -67,11 +67,11 @@ pub(super) fn is_page(file: &str) -> bool {
     file.ends_with(".md") || file.starts_with("docs/") || file == record::FILE
 }
 
-fn inputs(root: &Path, suite: &Suite) -> anyhow::Result<String> {
-    if suite.tier != Tier::Release {
+fn inputs(root: &Path, job: Job) -> anyhow::Result<String> {
+    if !job.is_packaged {
         return fingerprint::of_sources(root, |file| file != record::FILE);
     }
-    let sources = fingerprint::of_sources(root, |file| !is_page(file) || suite.paths.contains(&file))?;
+    let sources = fingerprint::of_sources(root, |file| !is_page(file) || job.suite.pages.contains(&file))?;
     Ok(fingerprint::of([sources, fingerprint::of_file(&root.join(package::PROGRAM))?]))
 }
 
@@ -79,8 +79,8 @@ fn inputs(root: &Path, suite: &Suite) -> anyhow::Result<String> {
 mod tests {
     use tempfile::TempDir;
 
-    use super::{Count, Duration, Entry, Outcome, fs, package, record};
-    use crate::test::suite::named;
+    use super::{Count, Duration, Entry, Job, Outcome, fs, package, record};
+    use crate::test::suite::{Tier, named};
 
     const PASSED: Outcome = Outcome { count: Count { passed: 7, failed: 0 }, took: Duration::from_secs(3) };
     const FAILED: Outcome = Outcome { count: Count { passed: 7, failed: 1 }, ..PASSED };
@@ -100,7 +100,10 @@ mod tests {
     }
 
     fn entry<'a>(root: &'a TempDir, suite: &str) -> Entry<'a> {
-        Entry::open(root.path(), named(suite).unwrap()).unwrap()
+        let suite = named(suite).unwrap();
+        let packaged = suite.short_job(Tier::Release).map(|job| Job { is_packaged: true, ..job });
+        let job = packaged.or(suite.short_job(Tier::Quick)).or(suite.short_job(Tier::Ci));
+        Entry::open(root.path(), job.unwrap()).unwrap()
     }
 
     #[test]
@@ -114,6 +117,14 @@ mod tests {
         assert_eq!(entry.passed(), None);
         fs::write(entry.file(), "7 3").unwrap();
         assert_eq!(entry.passed(), None);
+    }
+
+    #[test]
+    fn a_short_form_does_not_count_for_the_full_one() {
+        let root = repository();
+        entry(&root, "simulation").note(PASSED).unwrap();
+        let full = named("simulation").unwrap().full_jobs()[0];
+        assert_eq!(Entry::open(root.path(), full).unwrap().passed(), None);
     }
 
     #[test]
@@ -132,7 +143,7 @@ mod tests {
     #[test]
     fn an_edit_repeats_only_the_suites_that_read_the_file() {
         let root = repository();
-        let suites = ["tidy", "release-install", "release-soak"];
+        let suites = ["tidy", "install", "soak"];
         let repeated_after = |file: &str| {
             for suite in suites {
                 entry(&root, suite).note(PASSED).unwrap();

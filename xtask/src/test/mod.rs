@@ -2,8 +2,7 @@
 //!
 //! | module | job |
 //! |---|---|
-//! | [`suites`], [`suite`] | the list of all suites with their tiers, and the suite of each test |
-//! | [`changed`] | the suites for a change |
+//! | [`suites`], [`suite`] | the list of all suites with their forms, and the suite of each test |
 //! | [`build`] | Cargo's builds, with Clippy |
 //! | [`runner`] | installs, builds and runs suites side by side |
 //! | [`journal`] | outcomes for `--resume` and the gate |
@@ -12,7 +11,6 @@
 //! | [`step`], [`count`] | one command, and its numbers of tests |
 
 mod build;
-pub(crate) mod changed;
 mod count;
 pub(crate) mod gate;
 mod journal;
@@ -32,32 +30,34 @@ use std::time::Instant;
 
 use anyhow::ensure;
 
-use crate::machine;
 use crate::screen::say;
+use crate::{machine, package};
 pub(crate) use build::Build;
 use count::Count;
 use journal::{Entry, Journal, Outcome};
-use suite::{Suite, Tier};
+use suite::{Form, Job, Tier, Work};
 use suites::SUITES;
 
 /// The options of `cargo xtask test`. Several choices add up.
 #[derive(clap::Args)]
 pub(crate) struct Options {
-    /// Run these suites; `--all --list` has their names
+    /// Run these suites, each in its shortest form; `--all --list` has their names
     suites: Vec<String>,
     /// Run the second part of `.ci/run`: real clients, crash sites, the upgrade and the other linters
     #[arg(long)]
     ci: bool,
-    /// Run the long suites that the changes since a commit can break; by default since the upstream branch
-    #[arg(long, value_name = "COMMIT")]
-    #[expect(clippy::option_option, reason = "clap's type for an option whose value may be left out")]
-    changed: Option<Option<String>>,
-    /// Run the suites of `--ci`, and all that `--changed` can choose
+    /// Run the suites of `--ci`, and the Rust tests that otherwise only take turns
     #[arg(long)]
     slow: bool,
-    /// Run every suite but those of `cargo xtask release`; takes many hours
+    /// Run every suite, as if it were named; takes many hours
     #[arg(long)]
     all: bool,
+    /// Run the full forms of the named suites, or named parts of them. Only `cargo xtask long-runs` records a run
+    #[arg(long)]
+    full: bool,
+    /// Give the commands that start members the program of the last package, as the gate and the turns do
+    #[arg(long, conflicts_with_all = ["ci", "slow", "all"], requires = "suites")]
+    packaged: bool,
     /// Leave out the suites that have passed on the same source files
     #[arg(long)]
     resume: bool,
@@ -74,17 +74,22 @@ pub(crate) struct Options {
 
 /// Runs the chosen suites. A failed one does not keep the others from running.
 pub(crate) async fn run(root: PathBuf, options: Options) -> anyhow::Result<ExitCode> {
-    let mut chosen = choose(&root, &options)?;
-    for suite in chosen.extract_if(.., |suite| suite.needs_root && options.without_root) {
-        say(&format!("  {:<24} {:<8} left out: it needs root", suite.name, suite.tier));
+    let mut chosen = choose(&options)?;
+    for job in chosen.extract_if(.., |job| job.suite.needs_root && options.without_root) {
+        say(&format!("  {:<24} {:<8} left out: it needs root", job.name, job.form));
     }
     if options.list {
-        for suite in &chosen {
-            let rights = if suite.needs_root { "needs root" } else { "" };
-            say(format!("  {:<24} {:<8} {rights}", suite.name, suite.tier).trim_end());
+        for job in &chosen {
+            let rights = if job.suite.needs_root { "needs root" } else { "" };
+            say(format!("  {:<24} {:<8} {rights}", job.name, job.form).trim_end());
         }
     }
     check_machine(&chosen)?;
+    ensure!(
+        !options.packaged || root.join(package::PROGRAM).exists(),
+        "{} is missing: `cargo xtask package static` builds it",
+        package::PROGRAM
+    );
 
     if options.no_run {
         runner::prepare(&root, &chosen).await?;
@@ -94,31 +99,26 @@ pub(crate) async fn run(root: PathBuf, options: Options) -> anyhow::Result<ExitC
     }
 
     let mut journal = Journal::new();
-    // Only the gate knows that the packages are those of the source, so only its own runs of its suites count.
-    for suite in chosen.iter().filter(|suite| suite.tier != Tier::Release) {
-        match Entry::open(&root, suite) {
-            Ok(entry) => journal.extend([(suite.name, entry)]),
+    // Only the gate knows that the packages are those of the source, so only its own runs on them count.
+    for job in chosen.iter().filter(|job| !job.is_packaged) {
+        match Entry::open(&root, *job) {
+            Ok(entry) => journal.extend([(job.name, entry)]),
             Err(error) if options.resume => return Err(error),
             // The quick tier also runs in a copy of the source without git.
             Err(_) => {}
         }
     }
-    run_suites(&root, &chosen, &journal, options.resume).await
+    run_jobs(&root, &chosen, &journal, options.resume).await
 }
 
-/// Runs suites, and prints their table. With `resumes`, those that have passed on the same inputs are left out.
-async fn run_suites(
-    root: &Path,
-    suites: &[&'static Suite],
-    journal: &Journal<'_>,
-    resumes: bool,
-) -> anyhow::Result<ExitCode> {
+/// Runs jobs, and prints their table. With `resumes`, those that have passed on the same inputs are left out.
+async fn run_jobs(root: &Path, jobs: &[Job], journal: &Journal<'_>, resumes: bool) -> anyhow::Result<ExitCode> {
     let begin = Instant::now();
-    let earlier = |suite: &Suite| journal.get(suite.name)?.passed();
-    let open: Vec<&Suite> = suites.iter().copied().filter(|suite| !resumes || earlier(suite).is_none()).collect();
+    let earlier = |job: &Job| journal.get(job.name)?.passed();
+    let open: Vec<Job> = jobs.iter().copied().filter(|job| !resumes || earlier(job).is_none()).collect();
     let outcomes = runner::run(root, &open, journal).await?;
 
-    let sum = print_table(suites, &outcomes, earlier);
+    let sum = print_table(jobs, &outcomes, earlier);
     say(&format!("\nThis run took {} s, with its builds. Suites run side by side.", begin.elapsed().as_secs()));
     say(&format!("{} passed, {} failed", sum.passed, sum.failed));
     Ok(if sum.failed > 0 { ExitCode::FAILURE } else { ExitCode::SUCCESS })
@@ -130,48 +130,57 @@ pub(crate) fn build(root: &Path, build: Build) -> anyhow::Result<()> {
     runtime.block_on(build.run(root)).map(drop)
 }
 
-/// The suites of these options, in the order of the list.
-fn choose(root: &Path, options: &Options) -> anyhow::Result<Vec<&'static Suite>> {
-    let mut names: BTreeSet<&str> = BTreeSet::new();
+/// The jobs of these options, in the order of the list. Each suite runs in one form.
+fn choose(options: &Options) -> anyhow::Result<Vec<Job>> {
     for name in &options.suites {
-        names.insert(suite::named(name)?.name);
+        if options.full {
+            suite::full_jobs_named(name)?;
+        } else {
+            suite::named(name)?;
+        }
     }
-    if let Some(commit) = &options.changed {
-        names.extend(changed::choose(root, commit.as_deref())?.iter().map(|suite| suite.name));
+    let is_named = |name: &str| options.all || options.suites.iter().any(|named| named == name);
+    let has_ci = options.ci || options.slow;
+    let has_names = options.all || !options.suites.is_empty();
+    ensure!(has_names || !options.full, "--full needs the names of suites, or --all");
+
+    let mut chosen = Vec::new();
+    for suite in SUITES {
+        let full = suite.full_jobs();
+        let shortest = [Tier::Quick, Tier::Ci, Tier::Release].into_iter().find_map(|tier| suite.short_job(tier));
+        let is_slow_test = |job: &Job| options.slow && matches!(job.work, Work::Tests(_));
+        let is_wanted = |job: &Job| is_named(suite.name) || is_named(job.name) || is_slow_test(job);
+        if (options.full || shortest.is_none()) && full.iter().any(is_wanted) {
+            chosen.extend(full.into_iter().filter(is_wanted));
+        } else if has_ci && let Some(job) = suite.short_job(Tier::Ci) {
+            chosen.push(job);
+        } else if is_named(suite.name) && !options.full {
+            chosen.extend(shortest);
+        } else if !has_ci && !has_names {
+            chosen.extend(suite.short_job(Tier::Quick));
+        }
     }
-    let has_choice = options.ci || options.slow || options.changed.is_some() || !options.suites.is_empty();
-    let is_chosen = |suite: &&Suite| {
-        let has_tier = match suite.tier {
-            Tier::Quick => !has_choice,
-            Tier::Ci => options.ci || options.slow,
-            Tier::Changed => options.slow,
-            Tier::Long => false,
-            // Only the gate builds their program.
-            Tier::Release => return names.contains(suite.name),
-        };
-        options.all || has_tier || names.contains(suite.name)
-    };
-    Ok(SUITES.iter().filter(is_chosen).collect())
+    Ok(chosen.into_iter().map(|job| Job { is_packaged: options.packaged, ..job }).collect())
 }
 
-/// Fails with everything that this machine lacks for the suites.
-fn check_machine(suites: &[&Suite]) -> anyhow::Result<()> {
+/// Fails with everything that this machine lacks for the jobs.
+fn check_machine(jobs: &[Job]) -> anyhow::Result<()> {
     let mut users: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-    for suite in suites {
-        let mut programs: BTreeSet<&str> = suite.programs.iter().copied().collect();
-        programs.extend(suite.tools.iter().flat_map(|tool| tool.programs()));
-        if !suite.builds.is_empty() {
+    for job in jobs {
+        let mut programs: BTreeSet<&str> = job.suite.programs.iter().copied().collect();
+        programs.extend(job.suite.tools.iter().flat_map(|tool| tool.programs()));
+        if !job.builds().is_empty() {
             programs.extend(["cc", "clippy-driver"]);
         }
         for program in programs.into_iter().filter(|program| !machine::has_program(program)) {
-            users.entry(program).or_default().push(suite.name);
+            users.entry(program).or_default().push(job.name);
         }
     }
     let mut problems: Vec<String> = Vec::new();
     for (program, suites) in users {
         problems.push(format!("  {program} is not on the PATH. These suites need it: {}", suites.join(", ")));
     }
-    let as_root: Vec<&str> = suites.iter().filter(|suite| suite.needs_root).map(|suite| suite.name).collect();
+    let as_root: Vec<&str> = jobs.iter().filter(|job| job.suite.needs_root).map(|job| job.name).collect();
     if !as_root.is_empty() && !rustix::process::geteuid().is_root() {
         problems.push(format!("  These suites need root: {}. Run as root, or add --without-root", as_root.join(", ")));
     }
@@ -183,34 +192,25 @@ fn check_machine(suites: &[&Suite]) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Prints a row for each suite and a sum for each tier, and returns the sum of all.
-fn print_table(
-    suites: &[&Suite],
-    outcomes: &BTreeMap<&str, Outcome>,
-    earlier: impl Fn(&Suite) -> Option<Outcome>,
-) -> Count {
-    say(&format!("\n  {:<24} {:<8} {:>8} {:>7} {:>7}", "suite", "tier", "seconds", "passed", "failed"));
-    let mut tiers: BTreeMap<Tier, Count> = BTreeMap::new();
-    for suite in suites {
-        let now = outcomes.get(suite.name).copied();
-        let Outcome { count, took } = now.or_else(|| earlier(suite)).expect("each suite has run, now or earlier");
+/// Prints a row for each job and a sum for each form, and returns the sum of all.
+fn print_table(jobs: &[Job], outcomes: &BTreeMap<&str, Outcome>, earlier: impl Fn(&Job) -> Option<Outcome>) -> Count {
+    say(&format!("\n  {:<24} {:<8} {:>8} {:>7} {:>7}", "suite", "form", "seconds", "passed", "failed"));
+    let mut forms: BTreeMap<Form, Count> = BTreeMap::new();
+    for job in jobs {
+        let now = outcomes.get(job.name).copied();
+        let Outcome { count, took } = now.or_else(|| earlier(job)).expect("each job has run, now or earlier");
         let Count { passed, failed } = count;
         let verdict = match now {
             _ if failed > 0 => "FAILED",
             Some(_) => "ok",
             None => "ok in an earlier run",
         };
-        say(&format!(
-            "  {:<24} {:<8} {:>8} {passed:>7} {failed:>7}   {verdict}",
-            suite.name,
-            suite.tier,
-            took.as_secs()
-        ));
-        tiers.entry(suite.tier).or_default().add(count);
+        say(&format!("  {:<24} {:<8} {:>8} {passed:>7} {failed:>7}   {verdict}", job.name, job.form, took.as_secs()));
+        forms.entry(job.form).or_default().add(count);
     }
     let mut sum = Count::default();
-    for (tier, count) in tiers {
-        say(&format!("  {:<24} {tier:<8} {:>8} {:>7} {:>7}", "sum", "", count.passed, count.failed));
+    for (form, count) in forms {
+        say(&format!("  {:<24} {form:<8} {:>8} {:>7} {:>7}", "sum", "", count.passed, count.failed));
         sum.add(count);
     }
     sum
@@ -220,8 +220,7 @@ fn print_table(
 mod tests {
     use clap::Parser;
 
-    use super::suite::Tier::{self, Changed, Ci, Long, Quick};
-    use super::{Options, SUITES, choose};
+    use super::{Options, SUITES, Tier, choose};
 
     #[derive(Parser)]
     struct Line {
@@ -229,22 +228,36 @@ mod tests {
         options: Options,
     }
 
-    fn names(words: &str) -> anyhow::Result<Vec<&'static str>> {
+    fn chosen(words: &str) -> anyhow::Result<Vec<String>> {
         let options = Line::parse_from(["test"].into_iter().chain(words.split_whitespace())).options;
-        Ok(choose(&crate::root(), &options)?.iter().map(|suite| suite.name).collect())
+        Ok(choose(&options)?.iter().map(|job| format!("{} {}", job.name, job.form)).collect())
     }
 
-    fn of(tiers: &[Tier]) -> Vec<&'static str> {
-        SUITES.iter().filter(|suite| tiers.contains(&suite.tier)).map(|suite| suite.name).collect()
+    fn of(tier: Tier) -> Vec<String> {
+        let jobs = SUITES.iter().filter_map(|suite| suite.short_job(tier));
+        jobs.map(|job| format!("{} {}", job.name, job.form)).collect()
     }
 
     #[test]
     fn options_choose_their_tiers() {
-        assert_eq!(names("").unwrap(), of(&[Quick]));
-        assert_eq!(names("--ci").unwrap(), of(&[Ci]));
-        assert_eq!(names("--slow").unwrap(), of(&[Ci, Changed]));
-        assert_eq!(names("--all").unwrap(), of(&[Quick, Ci, Changed, Long]));
-        assert_eq!(names("kit tidy").unwrap(), ["tidy", "kit"]);
-        assert!(names("kti").unwrap_err().to_string().starts_with("unknown suite kti"));
+        assert_eq!(chosen("").unwrap(), of(Tier::Quick));
+        assert_eq!(chosen("--ci").unwrap(), of(Tier::Ci));
+        let slow = chosen("--slow").unwrap();
+        assert!(slow.starts_with(&of(Tier::Ci)) && slow.contains(&"console full".to_owned()), "{slow:?}");
+        assert!(!slow.contains(&"chart full".to_owned()));
+        assert_eq!(chosen("--all").unwrap().len(), SUITES.len());
+    }
+
+    #[test]
+    fn a_name_chooses_the_shortest_form_unless_the_full_one_is_asked_for() {
+        assert_eq!(chosen("chart soak kit tidy").unwrap(), ["tidy quick", "kit ci", "soak release", "chart full"]);
+        assert_eq!(chosen("--ci simulation").unwrap(), of(Tier::Ci));
+        assert_eq!(
+            chosen("--full brokers faults-etcd simulation").unwrap(),
+            ["simulation full", "brokers-kafka full", "brokers-rocketmq full", "faults-etcd full"]
+        );
+        assert!(chosen("kti").unwrap_err().to_string().starts_with("unknown suite kti"));
+        assert!(chosen("--full kit").unwrap_err().to_string().starts_with("no suite kit has a full form"));
+        assert!(chosen("--full").is_err());
     }
 }

@@ -1,4 +1,4 @@
-//! `cargo xtask long-runs`: the long suites take turns, and the [record](super::record) gets their results.
+//! `cargo xtask long-runs`: the full forms take turns, and the [record](super::record) gets their results.
 //!
 //! A failed suite gets no further turn, because a lucky run would close its failure. It runs only by name, and then with the seed that failed.
 
@@ -6,9 +6,11 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Instant;
 
+use anyhow::ensure;
+
 use super::journal::is_page;
-use super::record::{self, Record, Run, long_suite, long_suites};
-use super::suite::Suite;
+use super::record::{self, Record, Run, VERSION};
+use super::suite::{Job, full_jobs, full_jobs_named};
 use super::{check_machine, step};
 use crate::screen::say;
 use crate::{git, seed};
@@ -22,7 +24,7 @@ const LONGEST_RUN: &str = "3h";
 /// The options of `cargo xtask long-runs`. Without any, it prints the record.
 #[derive(clap::Args)]
 pub(crate) struct Options {
-    /// Run these suites. One that has failed gets the same seed again
+    /// Run the full forms of these suites, or these parts. One that has failed gets the same seed again
     suites: Vec<String>,
     /// Run the suites that have waited longest, as far as their last durations fit into this time
     #[arg(long, conflicts_with = "suites")]
@@ -32,46 +34,52 @@ pub(crate) struct Options {
 pub(crate) async fn run(root: PathBuf, options: Options) -> anyhow::Result<ExitCode> {
     // The kernel no longer tells this path once a suite has rebuilt the file.
     let xtask = std::env::current_exe()?;
-    let named = options.suites.iter().map(|name| long_suite(name)).collect::<anyhow::Result<Vec<_>>>()?;
+    let named = options.suites.iter().map(|name| full_jobs_named(name)).collect::<anyhow::Result<Vec<_>>>()?.concat();
     check_machine(&named)?;
-    for suite in named {
-        run_and_record(&root, &xtask, suite).await?;
+    for job in named {
+        let commit = prepare(&root, &xtask, job).await?;
+        run_and_record(&root, &xtask, job, commit).await?;
     }
     if let Some(minutes) = options.minutes {
         take_turns(&root, &xtask, u64::from(minutes) * 60).await?;
     }
 
     let record = Record::read(&root)?;
-    say(&format!("\n{}", record.report()));
+    say(&format!("\n{}", record.report(&root)));
     record.check()?;
     Ok(ExitCode::SUCCESS)
 }
 
 async fn take_turns(root: &Path, xtask: &Path, seconds: u64) -> anyhow::Result<()> {
     let begin = Instant::now();
-    for (suite, expected_seconds) in queue(&Record::read(root)?) {
+    for (job, expected_seconds) in queue(&Record::read(root)?) {
+        let fits = || begin.elapsed().as_secs() + expected_seconds <= seconds;
         if expected_seconds > seconds {
-            say(&format!("{} is left out: it needs --minutes {}", suite.name, expected_seconds.div_ceil(60)));
-        } else if let Err(error) = check_machine(&[suite]) {
-            say(&format!("{} is left out: {error}", suite.name));
-        } else if begin.elapsed().as_secs() + expected_seconds <= seconds {
-            run_and_record(root, xtask, suite).await?;
+            say(&format!("{} is left out: it needs --minutes {}", job.name, expected_seconds.div_ceil(60)));
+        } else if let Err(error) = check_machine(&[job]) {
+            say(&format!("{} is left out: {error}", job.name));
+        } else if fits() {
+            let commit = prepare(root, xtask, job).await?;
+            // The build of the package may have used up the time.
+            if fits() {
+                run_and_record(root, xtask, job, commit).await?;
+            }
         }
     }
     Ok(())
 }
 
-/// The suites that wait for a turn, with their expected seconds. The first one has waited longest.
-fn queue(record: &Record) -> Vec<(&'static Suite, u64)> {
+/// The jobs that wait for a turn, with their expected seconds. The first one has waited longest.
+fn queue(record: &Record) -> Vec<(Job, u64)> {
     let mut waiting = Vec::new();
-    for suite in long_suites() {
-        match record.0.get(suite.name) {
-            None => waiting.push((suite, FIRST_RUN_SECONDS)),
-            Some(run) if run.has_passed => waiting.push((suite, run.seconds)),
+    for job in full_jobs() {
+        match record.0.get(job.name) {
+            None => waiting.push((job, FIRST_RUN_SECONDS)),
+            Some(run) if run.has_passed => waiting.push((job, run.seconds)),
             Some(_) => {}
         }
     }
-    waiting.sort_by_key(|(suite, _)| record.0.get(suite.name).map(|run| &run.start));
+    waiting.sort_by_key(|(job, _)| record.0.get(job.name).map(|run| &run.start));
     waiting
 }
 
@@ -82,17 +90,30 @@ fn next_seed(record: &Record, suite: &str) -> u64 {
     }
 }
 
-async fn run_and_record(root: &Path, xtask: &Path, suite: &'static Suite) -> anyhow::Result<()> {
+/// Returns the commit of a turn, and builds its package if the job takes that. Cargo keeps the build of an unchanged program.
+async fn prepare(root: &Path, xtask: &Path, job: Job) -> anyhow::Result<String> {
     let commit = git::head(root)?;
     git::ensure_at(root, &commit, |file| file == record::FILE)?;
-    let seed = next_seed(&Record::read(root)?, suite.name);
+    if job.suite.takes_package {
+        let build = step::command(xtask, &["package", "static"]);
+        ensure!(build.run_to(root, say).await?, "the package for {} cannot be built", job.name);
+    }
+    Ok(commit)
+}
+
+async fn run_and_record(root: &Path, xtask: &Path, job: Job, commit: String) -> anyhow::Result<()> {
+    let seed = next_seed(&Record::read(root)?, job.name);
     let mut start = String::new();
     step::command(Path::new("date"), &["--utc", "+%FT%R"]).run_to(root, |line| start.push_str(line)).await?;
 
     // A command of its own leaves no process to the next suite. The record is of this commit, so no variable chooses another server.
-    say(&format!("\n{}={seed} cargo xtask test {}", seed::VARIABLE, suite.name));
+    let mut arguments = vec!["test", "--full", job.name];
+    if job.suite.takes_package {
+        arguments.push("--packaged");
+    }
+    say(&format!("\n{}={seed} cargo xtask {}", seed::VARIABLE, arguments.join(" ")));
     let limited = ["--unset=CONCLAVE_BINARY", "timeout", "--verbose", LONGEST_RUN];
-    let test = step::command(Path::new("env"), &limited).and(&[xtask]).and(&["test", suite.name]);
+    let test = step::command(Path::new("env"), &limited).and(&[xtask]).and(&arguments);
     let begin = Instant::now();
     let has_passed = test.with(seed::VARIABLE, seed.to_string()).run_to(root, say).await?;
 
@@ -101,7 +122,8 @@ async fn run_and_record(root: &Path, xtask: &Path, suite: &'static Suite) -> any
         git::ensure_at(root, &commit, is_page)?;
     }
     let mut record = Record::read(root)?;
-    record.0.insert(suite.name, Run { start, commit, seconds: begin.elapsed().as_secs(), seed, has_passed });
+    let seconds = begin.elapsed().as_secs();
+    record.0.insert(job.name, Run { start, commit, version: VERSION.to_owned(), seconds, seed, has_passed });
     record.write(root)
 }
 
@@ -110,16 +132,16 @@ mod tests {
     use super::{FIRST_RUN_SECONDS, Record, next_seed, queue};
 
     /// No drawn seed is as large as these.
-    const RECORD: &str = "sim 2027-01-02T10:00 c 60 5000000000 passed
-                          soak 2026-12-31T23:00 c 70 6000000000 passed
-                          chart 2026-01-01T00:00 c 80 7000000000 FAILED";
+    const RECORD: &str = "simulation 2027-01-02T10:00 c v 60 5000000000 passed
+                          soak 2026-12-31T23:00 c v 70 6000000000 passed
+                          chart 2026-01-01T00:00 c v 80 7000000000 FAILED";
 
     #[test]
     fn new_suites_go_first_then_the_oldest_and_failed_ones_never() {
         let queue = queue(&Record::parse(RECORD).unwrap());
-        let names: Vec<_> = queue.iter().map(|(suite, seconds)| (suite.name, *seconds)).collect();
+        let names: Vec<_> = queue.iter().map(|(job, seconds)| (job.name, *seconds)).collect();
         let (new, known) = names.split_at(names.len() - 2);
-        assert_eq!(known, [("soak", 70), ("sim", 60)]);
+        assert_eq!(known, [("soak", 70), ("simulation", 60)]);
         assert!(new.iter().all(|(name, seconds)| *name != "chart" && *seconds == FIRST_RUN_SECONDS));
     }
 
@@ -127,6 +149,6 @@ mod tests {
     fn only_a_failed_suite_keeps_its_seed() {
         let record = Record::parse(RECORD).unwrap();
         assert_eq!(next_seed(&record, "chart"), 7_000_000_000);
-        assert_ne!(next_seed(&record, "sim"), 5_000_000_000);
+        assert_ne!(next_seed(&record, "simulation"), 5_000_000_000);
     }
 }

@@ -13,7 +13,7 @@ use super::build::{self, Build, Built, Program};
 use super::count::Count;
 use super::journal::{Journal, Outcome};
 use super::step::{self, Step};
-use super::suite::{Suite, Tier, Work, suite_of, test_path};
+use super::suite::{Form, Job, Suite, Tier, Work, suite_of, test_path};
 use crate::pinned::{self, Tool};
 use crate::screen::{Turns, complain, in_turns, say};
 use crate::{cargo, long, package, seed};
@@ -51,22 +51,22 @@ struct Runner<'a> {
 /// Runs the suites, notes each end in its entry of the journal, and returns the outcomes by name.
 pub(super) async fn run(
     root: &Path,
-    suites: &[&'static Suite],
+    jobs: &[Job],
     journal: &Journal<'_>,
 ) -> anyhow::Result<BTreeMap<&'static str, Outcome>> {
     in_turns(async |turns| {
-        let runner = Runner::new(root, suites, turns)?;
-        let run = async |suite: &&'static Suite| {
-            let outcome = runner.outcome(suite).await;
-            if let Some(entry) = journal.get(suite.name) {
+        let runner = Runner::new(root, jobs, turns)?;
+        let run = async |job: &Job| {
+            let outcome = runner.outcome(job).await;
+            if let Some(entry) = journal.get(job.name) {
                 entry.note(outcome)?;
             }
-            anyhow::Ok((suite.name, outcome))
+            anyhow::Ok((job.name, outcome))
         };
-        let together = try_join_all(suites.iter().filter(|suite| !suite.is_alone).map(&run));
+        let together = try_join_all(jobs.iter().filter(|job| !job.is_alone()).map(&run));
         let mut outcomes = BTreeMap::from_iter(together.await?);
-        for suite in suites.iter().filter(|suite| suite.is_alone) {
-            outcomes.extend([run(suite).await?]);
+        for job in jobs.iter().filter(|job| job.is_alone()) {
+            outcomes.extend([run(job).await?]);
         }
         Ok(outcomes)
     })
@@ -74,21 +74,18 @@ pub(super) async fn run(
 }
 
 /// Installs and builds what the suites need.
-pub(super) async fn prepare(root: &Path, suites: &[&'static Suite]) -> anyhow::Result<()> {
+pub(super) async fn prepare(root: &Path, jobs: &[Job]) -> anyhow::Result<()> {
     in_turns(async |turns| {
-        let runner = Runner::new(root, suites, turns)?;
-        join_all(suites.iter().map(|suite| runner.prepare(suite)))
-            .await
-            .into_iter()
-            .try_for_each(|built| built.map(drop))
+        let runner = Runner::new(root, jobs, turns)?;
+        join_all(jobs.iter().map(|job| runner.prepare(job))).await.into_iter().try_for_each(|built| built.map(drop))
     })
     .await
 }
 
 impl<'a> Runner<'a> {
-    fn new(root: &'a Path, suites: &[&Suite], turns: Turns) -> anyhow::Result<Runner<'a>> {
-        let tools = suites.iter().flat_map(|suite| suite.tools);
-        let builds = suites.iter().flat_map(|suite| suite.builds);
+    fn new(root: &'a Path, jobs: &[Job], turns: Turns) -> anyhow::Result<Runner<'a>> {
+        let tools = jobs.iter().flat_map(|job| job.suite.tools);
+        let builds = jobs.iter().flat_map(Job::builds);
         Ok(Runner {
             root,
             binaries: cargo::programs(root, "test")?,
@@ -98,7 +95,7 @@ impl<'a> Runner<'a> {
             builds: builds.map(|build| (*build, OnceCell::new())).collect(),
             cargo: Mutex::new(()),
             cluster_tests: Mutex::new(()),
-            slots: Semaphore::new(if suites.iter().any(|suite| suite.tier == Tier::Release) {
+            slots: Semaphore::new(if jobs.iter().any(|job| job.form == Form::Short(Tier::Release)) {
                 RELEASE_SLOTS
             } else {
                 SLOTS
@@ -107,22 +104,22 @@ impl<'a> Runner<'a> {
     }
 
     /// Runs a suite. An error counts as one failed test.
-    async fn outcome(&self, suite: &Suite) -> Outcome {
+    async fn outcome(&self, job: &Job) -> Outcome {
         let took = RefCell::new(Duration::ZERO);
-        let count = match self.work(suite, &took).await {
+        let count = match self.work(job, &took).await {
             Ok(count) => count,
             Err(error) => {
-                self.turns.take(async { complain(&format!("\n{}: error: {error:#}", suite.name)) }).await;
+                self.turns.take(async { complain(&format!("\n{}: error: {error:#}", job.name)) }).await;
                 Count { passed: 0, failed: 1 }
             }
         };
         Outcome { count, took: took.take() }
     }
 
-    async fn work(&self, suite: &Suite, took: &RefCell<Duration>) -> anyhow::Result<Count> {
-        let built = self.prepare(suite).await?;
-        let step = match suite.work {
-            Work::Tests(_) => return self.tests(suite, &built, took).await,
+    async fn work(&self, job: &Job, took: &RefCell<Duration>) -> anyhow::Result<Count> {
+        let built = self.prepare(job).await?;
+        let step = match job.work {
+            Work::Tests(_) => return self.tests(job.suite, &built, took).await,
             Work::Clippy => {
                 return Ok(Count::default().settled(built.iter().all(|built| built.warnings.is_empty()), false));
             }
@@ -132,26 +129,29 @@ impl<'a> Runner<'a> {
                 let arguments = ["--seeds", &seeds.to_string(), "--simulate", SIMULATED_SECONDS, "--jobs", "2"];
                 step::command(&self.binaries.join("conclave-sim"), &arguments)
             }
-            Work::Command(words) => self.command(suite, words),
+            Work::Command(words) => self.command(job, words),
         };
-        self.step(&format!("{}: {}", suite.name, step.shown()), step, self.root, took).await
+        self.step(&format!("{}: {}", job.name, step.shown()), step, self.root, took).await
     }
 
-    fn command(&self, suite: &Suite, words: &str) -> Step {
+    fn command(&self, job: &Job, words: &str) -> Step {
         let command = step::command(&self.xtask, &words.split(' ').collect::<Vec<_>>());
-        let server = match suite.tier {
-            Tier::Long => return command,
-            Tier::Release => self.root.join(package::PROGRAM),
-            Tier::Quick | Tier::Ci | Tier::Changed => self.binaries.join("conclave"),
-        };
-        command.with(long::PROFILE, "test").with("CONCLAVE_BINARY", server).with(seed::VARIABLE, seed::fixed())
+        let server = if job.is_packaged { self.root.join(package::PROGRAM) } else { self.binaries.join("conclave") };
+        match job.form {
+            Form::Short(_) => {
+                command.with(long::PROFILE, "test").with("CONCLAVE_BINARY", server).with(seed::VARIABLE, seed::fixed())
+            }
+            // Beside a given server, the clients would not be optimised.
+            Form::Full if job.is_packaged => command.with(long::PROFILE, "release").with("CONCLAVE_BINARY", server),
+            Form::Full => command,
+        }
     }
 
     /// Waits for the tools and builds of a suite.
-    async fn prepare(&self, suite: &Suite) -> anyhow::Result<Vec<&Built>> {
+    async fn prepare(&self, job: &Job) -> anyhow::Result<Vec<&Built>> {
         // Other suites wait for the same work, so an error of one part cancels no other.
-        let builds = join_all(suite.builds.iter().map(|build| self.built(*build)));
-        let tools = join_all(suite.tools.iter().map(|tool| self.installed(*tool)));
+        let builds = join_all(job.builds().iter().map(|build| self.built(*build)));
+        let tools = join_all(job.suite.tools.iter().map(|tool| self.installed(*tool)));
         let (builds, tools) = tokio::join!(builds, tools);
         tools.into_iter().collect::<anyhow::Result<()>>()?;
         builds.into_iter().collect()

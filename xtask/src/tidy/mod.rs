@@ -12,7 +12,7 @@
 //! | [`claims`] | that the tests that pages name exist |
 //! | [`invariants`] | that each invariant names an assert that exists, and a known bug or a test |
 //! | [`facts`] | that metrics, keys, errors and scripts on pages exist |
-//! | [`tiers`] | that each test, file and command belongs to a tier of `cargo xtask test` |
+//! | [`tiers`] | that each test and command belongs to a suite of `cargo xtask test` |
 
 mod claims;
 mod facts;
@@ -52,12 +52,6 @@ pub(crate) fn run(root: &Path, scripts: BTreeSet<String>) -> anyhow::Result<Exit
 
     let mut findings = layers::check(&crate::cargo::metadata(root)?);
     findings.extend(tiers::check_commands(&scripts));
-    let mut paths: BTreeSet<&str> = files.iter().map(|file| file.path.as_str()).collect();
-    // Without git, only the files of the checked kinds are known.
-    let tracked = crate::git::paths(root, &["ls-files", "-z"]).unwrap_or_default();
-    paths.extend(tracked.iter().map(String::as_str).filter(|path| root.join(path).exists()));
-    findings.extend(tiers::check_paths(paths.into_iter()));
-    findings.extend(tiers::stale_paths(|prefix| exists_with_prefix(root, prefix)));
     let functions = claims::functions(&files);
     let headings = pages::headings(&files);
     let facts = facts::Facts::collect(&files, scripts);
@@ -79,13 +73,6 @@ pub(crate) fn run(root: &Path, scripts: BTreeSet<String>) -> anyhow::Result<Exit
     let count = findings.len();
     say(&format!("tidy: {} files, {count} things out of order", files.len()));
     Ok(if count == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
-}
-
-/// Whether the path of any file or folder begins so.
-fn exists_with_prefix(root: &Path, prefix: &str) -> bool {
-    let (folder, start) = prefix.rsplit_once('/').unwrap_or(("", prefix));
-    let mut entries = fs::read_dir(root.join(folder)).into_iter().flatten().flatten();
-    entries.any(|entry| entry.file_name().to_string_lossy().starts_with(start))
 }
 
 /// Folders that hold nothing that we write by hand.

@@ -1,10 +1,9 @@
-//! Each test, each file and each command of `cargo xtask` belongs to a tier of `xtask/src/test/suites.rs`.
+//! Each test and each command of `cargo xtask` belongs to a suite of `xtask/src/test/suites.rs`.
 
 use std::collections::BTreeSet;
 
 use super::File;
-use crate::test::changed::{has_tier, listed_paths};
-use crate::test::suite::{Work, module_path, suite_of};
+use crate::test::suite::{Suite, Work, module_path, suite_of};
 use crate::test::suites::{NO_SUITES, SUITES};
 
 const LIST: &str = "xtask/src/test/suites.rs";
@@ -20,22 +19,10 @@ pub(super) fn check_tests(file: &File) -> Option<String> {
         .then(|| format!("{}: no suite runs its tests: move them, or add them to {LIST}", file.path))
 }
 
-/// Checks that each file has a tier.
-pub(super) fn check_paths<'a>(paths: impl Iterator<Item = &'a str>) -> Vec<String> {
-    let finding = |path| format!("{path}: belongs to no tier: add it to the paths of a suite or to CI_PATHS in {LIST}");
-    paths.filter(|path| !has_tier(path)).map(finding).collect()
-}
-
-/// Checks that each listed path has a file.
-pub(super) fn stale_paths(exists: impl Fn(&str) -> bool) -> Vec<String> {
-    let stale = listed_paths().filter(|listed| !exists(listed));
-    stale.map(|listed| format!("{LIST}: no file begins with {listed}")).collect()
-}
-
 /// Checks that a suite runs each command, such as `soak`.
 pub(super) fn check_commands(commands: &BTreeSet<String>) -> Vec<String> {
-    let in_suites =
-        SUITES.iter().filter_map(|suite| if let Work::Command(words) = suite.work { Some(words) } else { None });
+    let works = SUITES.iter().flat_map(Suite::works);
+    let in_suites = works.filter_map(|work| if let Work::Command(words) = work { Some(words) } else { None });
     let known: Vec<_> = in_suites.chain(NO_SUITES.iter().copied()).map(|words| words.split(' ').next()).collect();
     let missing = commands.iter().filter(|command| !known.contains(&command.split(' ').next()));
     missing.map(|command| format!("{LIST}: no suite runs `cargo xtask {command}`")).collect()
@@ -43,7 +30,7 @@ pub(super) fn check_commands(commands: &BTreeSet<String>) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use super::{File, check_commands, check_paths, check_tests, stale_paths};
+    use super::{File, check_commands, check_tests};
 
     #[test]
     fn a_test_that_no_suite_runs_is_found() {
@@ -51,13 +38,6 @@ mod tests {
             |path: &str| check_tests(&File { path: path.to_owned(), text: "    #[test]\n".to_owned() }).is_some();
         assert!(!is_found("crates/core/log/src/new.rs") && !is_found("crates/testing/e2e/tests/cluster/new.rs"));
         assert!(is_found("crates/testing/long-runs/src/new.rs") && is_found("crates/core/state/benches/state/new.rs"));
-    }
-
-    #[test]
-    fn a_path_without_a_tier_and_a_listed_one_without_a_file_are_found() {
-        assert_eq!(check_paths(["docs/new.md", "tools/new.sh"].into_iter()).len(), 1);
-        let stale = stale_paths(|prefix| prefix.starts_with("docs/")).join("\n");
-        assert!(stale.contains("with workers/") && !stale.contains("with docs/"), "{stale}");
     }
 
     #[test]
