@@ -51,6 +51,10 @@ impl Rolling {
         let versions = ensemble.members().iter().map(|member| (member.name.clone(), Version::Old)).collect();
         let old_protocol = newest_peer_protocol(&ensemble.members()[0])?;
         let files = files(&ensemble)?;
+        // The changelog demands this step before the first restart.
+        for member in ensemble.members() {
+            process::output_of(Command::new(&new).args(["config", "check", "--config"]).arg(&member.config), "")?;
+        }
         Ok(Rolling { ensemble, old, new, versions, old_protocol, has_one_level: false, files })
     }
 
