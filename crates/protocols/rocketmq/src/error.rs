@@ -1,4 +1,4 @@
-//! Error codes of responses. Knows no request.
+//! Error codes of responses, and the errors of bodies.
 
 /// Response codes, by the names of the real server.
 pub(crate) mod code {
@@ -23,4 +23,31 @@ pub(crate) mod code {
     pub(crate) const CONTROLLER_ELECT_MASTER_FAILED: i32 = 2012;
     pub(crate) const CONTROLLER_ALTER_SYNC_STATE_SET_FAILED: i32 = 2013;
     pub(crate) const CONTROLLER_BROKER_ID_INVALID: i32 = 2014;
+}
+
+/// The fixed limits on bodies, by their names in the status.
+pub(crate) mod fixed_limit {
+    pub(crate) const REGISTRATION: &str = "the fixed limit on the size of a registration";
+    pub(crate) const STATIC_TOPIC: &str = "the fixed limit on the size of a static topic";
+    pub(crate) const LIST: &str = "the fixed limit of 16,384 elements in a list";
+    pub(crate) const STRING: &str = "the fixed limit of 1 MiB for a string";
+}
+
+/// The reason why a body, or a topic in it, is refused.
+#[derive(Debug, thiserror::Error)]
+#[error("{text}")]
+pub(crate) struct BodyError {
+    pub(crate) text: String,
+    /// The [`fixed_limit`] that the body exceeds.
+    pub(crate) limit: Option<&'static str>,
+}
+
+impl BodyError {
+    pub(crate) fn new(text: impl Into<String>) -> BodyError {
+        BodyError { text: text.into(), limit: None }
+    }
+
+    pub(crate) fn over_limit(limit: &'static str, text: String) -> BodyError {
+        BodyError { text, limit: Some(limit) }
+    }
 }

@@ -26,7 +26,8 @@ pub(crate) fn broker_subject(address: &str) -> String {
     format!("{BROKER_PREFIX}{address}")
 }
 
-/// The action of a broker that leaves the routes. The explanation of a set finds its former brokers by it.
+/// The action of a broker that leaves the routes. The explanation of a set finds its former brokers by it,
+/// so it is part of the stored format: do not reword it.
 pub(crate) fn left_routes(set: &str) -> String {
     format!("left the routes of set {set:.100}")
 }

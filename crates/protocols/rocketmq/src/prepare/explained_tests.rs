@@ -122,6 +122,7 @@ fn brokers_leave_the_routes_with_different_causes() {
         ("four", "a test", "broker ID 3; other brokers in the route 0"),
     ] {
         let [record] = &ensemble.records(&format!("broker/{address}"))[..] else { panic!("{address} has one record") };
+        assert_eq!(record[0], "left the routes of set b");
         assert!(record[1].starts_with(cause) && record[2] == evidence, "{record:?}");
     }
     assert_eq!(ensemble.records("b").len(), 4);

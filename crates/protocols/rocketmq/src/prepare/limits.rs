@@ -27,6 +27,40 @@ impl Default for Limits {
     }
 }
 
+/// A refusal of the leader by a limit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum TooMany {
+    Topics,
+    Brokers,
+    BrokersInSet,
+}
+
+impl TooMany {
+    /// The start of the remark. It is part of the format of the leader's reply, which has no other mark: do not reword it.
+    fn mark(self) -> &'static str {
+        match self {
+            TooMany::Topics => "too many topics: ",
+            TooMany::Brokers => "too many brokers: ",
+            TooMany::BrokersInSet => "too many brokers in set ",
+        }
+    }
+
+    fn refusal(self, details: &str) -> Response {
+        Response::refused(code::SYSTEM_ERROR, [self.mark(), details].concat())
+    }
+
+    /// The limit that has caused an answer, if there is one.
+    pub(crate) fn of(answer: &Response) -> Option<TooMany> {
+        if answer.code != code::SYSTEM_ERROR {
+            return None;
+        }
+        let remark = answer.remark.as_deref()?;
+        [TooMany::Topics, TooMany::Brokers, TooMany::BrokersInSet]
+            .into_iter()
+            .find(|kind| remark.starts_with(kind.mark()))
+    }
+}
+
 /// Whether one set may add topics. It is asked before each new row.
 pub(super) struct TopicBudget {
     limits: Limits,
@@ -62,11 +96,11 @@ impl Limits {
     /// The answer to a request whose new topics were left out. All else of it is written.
     pub(super) fn too_many_topics(self) -> Response {
         let Limits { topics, route_bytes, .. } = self;
-        let remark = format!(
-            "too many topics: new topics get no route, the limits are rocketmq.topics = {topics} and rocketmq.route_bytes = \
+        let details = format!(
+            "new topics get no route, the limits are rocketmq.topics = {topics} and rocketmq.route_bytes = \
              {route_bytes}. Delete topics, or raise the limits"
         );
-        Response::refused(code::SYSTEM_ERROR, remark).with(super::IS_PARTLY_TAKEN, true)
+        TooMany::Topics.refusal(&details).with(super::IS_PARTLY_TAKEN, true)
     }
 
     /// The number of these limits that the state has reached.
@@ -80,8 +114,7 @@ impl Limits {
     /// Refuses a further broker of a set that has `known` ones, if there is no room for it.
     pub(super) fn admit_broker(self, state: &State, set: &str, known: usize) -> Result<(), Response> {
         if known >= REPLICAS_MAX {
-            let remark = format!("too many brokers in set {set}: the limit is {REPLICAS_MAX}");
-            return Err(Response::refused(code::SYSTEM_ERROR, remark));
+            return Err(TooMany::BrokersInSet.refusal(&format!("{set}: the limit is {REPLICAS_MAX}")));
         }
         let factor = if known > 0 || former_rows(state, set).is_some() { 2 } else { 1 };
         if state.len(BROKERS) < factor * self.brokers { Ok(()) } else { Err(self.too_many_brokers()) }
@@ -99,8 +132,7 @@ impl Limits {
     }
 
     fn too_many_brokers(self) -> Response {
-        let remark = format!("too many brokers: the limit is rocketmq.brokers = {}. Raise it", self.brokers);
-        Response::refused(code::SYSTEM_ERROR, remark)
+        TooMany::Brokers.refusal(&format!("the limit is rocketmq.brokers = {}. Raise it", self.brokers))
     }
 
     /// Remembers a set that loses its topics. Beyond `rocketmq.brokers` such sets, one of them is forgotten.
@@ -127,4 +159,24 @@ fn rows_of(state: &State, set: &str) -> usize {
 fn former_rows(state: &State, set: &str) -> Option<usize> {
     let row = state.get(CHANGES, &key(FORMER, set.as_bytes()))?;
     usize::try_from(tables::id(row.value())).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn members_of_all_releases_know_a_limit_by_the_start_of_the_remark() {
+        let limits = Limits::default();
+        let full_set = limits.admit_broker(&State::new(&tables::SPECS), "b", REPLICAS_MAX).unwrap_err();
+        let cases = [
+            (limits.too_many_topics(), "too many topics: ", TooMany::Topics),
+            (limits.too_many_brokers(), "too many brokers: ", TooMany::Brokers),
+            (full_set, "too many brokers in set b", TooMany::BrokersInSet),
+        ];
+        for (answer, start, kind) in cases {
+            assert_eq!(TooMany::of(&answer), Some(kind));
+            assert!(answer.remark.unwrap().starts_with(start), "{kind:?}");
+        }
+    }
 }

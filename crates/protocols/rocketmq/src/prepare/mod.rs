@@ -30,7 +30,7 @@ use crate::tables::{self, BROKERS, SPECS};
 use crate::wire::Response;
 pub(crate) use controller::REPLICAS_MAX;
 use decisions::RemovalCause;
-pub(crate) use limits::Limits;
+pub(crate) use limits::{Limits, TooMany};
 pub(crate) use name_server::{defines_topics, is_new};
 
 /// The largest request. The rows that it writes can be larger, and stay far below [`state::MAX_ROW_BYTES`].

@@ -9,6 +9,7 @@ use serde::de::{DeserializeSeed, Error as _, IgnoredAny, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
 
+use crate::error::{BodyError, fixed_limit};
 use crate::tables::{DataVersion, Queues};
 use crate::wire::json::{self, Text};
 
@@ -69,25 +70,32 @@ struct Reader<'a> {
 }
 
 impl Body {
-    /// Shows each item with its name to `visit`, and returns the version. The error is the cause, for people.
-    pub(super) fn read(&self, visit: &mut dyn FnMut(&str, Item<'_>)) -> Result<DataVersion, String> {
+    /// Shows each item with its name to `visit`, and returns the version.
+    pub(super) fn read(&self, visit: &mut dyn FnMut(&str, Item<'_>)) -> Result<DataVersion, BodyError> {
         let mut reader = Reader { visit, version: DataVersion::default(), items: 0 };
         match self {
             Body::Plain(text) if text.is_empty() => {}
             Body::Plain(text) => {
                 let mut source = serde_json::Deserializer::from_slice(text);
                 let read = Object { section: Section::Body, reader: &mut reader }.deserialize(&mut source);
-                read.and_then(|()| source.end()).map_err(|error| format!("{:.300}", error.to_string()))?;
+                read.and_then(|()| source.end()).map_err(|error| BodyError {
+                    text: format!("{:.300}", error.to_string()),
+                    limit: (reader.items > ITEMS_MAX).then_some(fixed_limit::REGISTRATION),
+                })?;
             }
             Body::Compressed(stream) => {
                 let mut source = BufReader::new(ZlibDecoder::new(&stream[..])).take(INFLATED_BYTES_MAX + 1);
                 let read = reader.read_texts(&mut source);
                 if source.limit() == 0 {
-                    return Err(format!("the body has more than {INFLATED_BYTES_MAX} bytes"));
+                    let text = format!("the body has more than {INFLATED_BYTES_MAX} bytes");
+                    return Err(BodyError::over_limit(fixed_limit::REGISTRATION, text));
                 }
                 read.map_err(|error| match error.kind() {
-                    io::ErrorKind::UnexpectedEof => "the compressed body is cut off".to_owned(),
-                    _ => format!("cannot read the compressed body: {error}"),
+                    io::ErrorKind::UnexpectedEof => BodyError::new("the compressed body is cut off"),
+                    _ => BodyError {
+                        text: format!("cannot read the compressed body: {error}"),
+                        limit: error.get_ref().and_then(|inner| inner.downcast_ref::<BodyError>()?.limit),
+                    },
                 })?;
             }
         }
@@ -99,7 +107,8 @@ impl Reader<'_> {
     fn show(&mut self, name: &str, item: Item<'_>) -> io::Result<()> {
         self.items += 1;
         if self.items > ITEMS_MAX {
-            return Err(io::Error::other(format!("it has more than {ITEMS_MAX} topics")));
+            let text = format!("it has more than {ITEMS_MAX} topics");
+            return Err(io::Error::other(BodyError::over_limit(fixed_limit::REGISTRATION, text)));
         }
         (self.visit)(name, item);
         Ok(())
@@ -109,7 +118,7 @@ impl Reader<'_> {
     /// topics, and each of them.
     fn read_texts(&mut self, source: &mut impl io::BufRead) -> io::Result<()> {
         let mut text = Vec::new();
-        read_whole(source, &mut text, VERSION_BYTES_MAX, "the version")?;
+        read_whole(source, &mut text, VERSION_BYTES_MAX, "the version", None)?;
         self.version = json::read(&text).map_err(io::Error::other)?;
 
         for _ in 0..number(source)? {
@@ -127,7 +136,7 @@ impl Reader<'_> {
 
         let count = if source.fill_buf()?.is_empty() { 0 } else { number(source)? };
         for _ in 0..count {
-            read_whole(source, &mut text, MAPPING_BYTES_MAX, "a static topic")?;
+            read_whole(source, &mut text, MAPPING_BYTES_MAX, "a static topic", Some(fixed_limit::STATIC_TOPIC))?;
             let strict = json::strict(&text).unwrap_or_default();
             let strict = std::str::from_utf8(&strict).unwrap_or_default();
             let name = serde_json::from_str(strict).map(|Mapping { topic }| topic.0).unwrap_or_default();
@@ -145,13 +154,20 @@ fn number(source: &mut impl Read) -> io::Result<u64> {
     Ok(u32::from_be_bytes(bytes).into())
 }
 
-/// Reads a text with its length, or refuses it by that length.
-fn read_whole(source: &mut impl Read, text: &mut Vec<u8>, limit: u64, what: &str) -> io::Result<()> {
+/// Reads a text with its length, or refuses it by that length. `limit` is the name of `bytes_max` in the status.
+fn read_whole(
+    source: &mut impl Read,
+    text: &mut Vec<u8>,
+    bytes_max: u64,
+    what: &str,
+    limit: Option<&'static str>,
+) -> io::Result<()> {
     let length = number(source)?;
-    if length > limit {
-        return Err(io::Error::other(format!("{what} has {length} bytes, the limit is {limit}")));
+    if length > bytes_max {
+        let text = format!("{what} has {length} bytes, the limit is {bytes_max}");
+        return Err(io::Error::other(BodyError { text, limit }));
     }
-    read_start(source, text, length, limit)
+    read_start(source, text, length, bytes_max)
 }
 
 /// Keeps the first `kept` of `length` bytes, and skips the others.

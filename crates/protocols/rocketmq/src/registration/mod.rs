@@ -19,6 +19,7 @@ use prost::Message as _;
 use state::State;
 
 use crate::command::{Kind, Register};
+use crate::error::{BodyError, fixed_limit};
 use crate::prepare::{defines_topics, is_new};
 use crate::tables::{self, Broker, MAPPINGS, NAME_BYTES, TOPICS, is_name};
 use crate::wire::{Frame, json};
@@ -65,12 +66,18 @@ pub(crate) struct Checked {
     unmapped: BTreeSet<String>,
     /// For each topic of the set in the state, in order, whether the broker has it. Empty if no topic is deleted.
     is_kept: Vec<bool>,
-    /// The first topic that cannot be taken, and the cause.
-    pub(crate) first_left_out: Option<(String, String)>,
+    /// The first topic that cannot be taken.
+    pub(crate) first_left_out: Option<LeftOut>,
     /// How many cannot be taken.
     pub(crate) left_out: usize,
     /// The state has all of it, so the leader would write nothing.
     pub(crate) is_repetition: bool,
+}
+
+/// A topic that cannot be taken.
+pub(crate) struct LeftOut {
+    pub(crate) topic: String,
+    pub(crate) cause: BodyError,
 }
 
 impl Registration {
@@ -112,10 +119,10 @@ impl Registration {
     }
 
     /// Reads the body once. With `deletes`, the topics that the broker lacks are deleted. The error is the remark of the answer.
-    pub(crate) fn check(self, state: &State, deletes: bool) -> Result<Checked, String> {
+    pub(crate) fn check(self, state: &State, deletes: bool) -> Result<Checked, BodyError> {
         let Registration { mut head, checksum: expected, is_compressed, body } = self;
         if expected.is_some_and(|sum| sum != checksum(&body)) {
-            return Err("crc32 not match".to_owned());
+            return Err(BodyError::new("crc32 not match"));
         }
         let body = if is_compressed { Body::Compressed(body) } else { Body::Plain(strict(body)?) };
 
@@ -140,7 +147,9 @@ impl Registration {
 
             let compares = speaks && !has_news;
             let cause = match item {
-                _ if !is_name(name) => "its name is empty, has a zero byte or is longer than 1024 bytes".to_owned(),
+                _ if !is_name(name) => {
+                    BodyError::new("its name is empty, has a zero byte or is longer than 1024 bytes")
+                }
                 Item::Topic(Ok(queues)) => {
                     topics += 1;
                     let present = || state.get(TOPICS, &key).map(|row| tables::decode(row.value()));
@@ -152,16 +161,18 @@ impl Registration {
                     has_news |= compares && state.get(MAPPINGS, &key).is_none_or(|row| row.value() != text.as_bytes());
                     return;
                 }
-                Item::Topic(Err(cause)) => cause,
+                Item::Topic(Err(cause)) => BodyError::new(format!("{cause:.300}")),
                 Item::Mapping(text) => {
                     unmapped.insert(name.to_owned());
-                    format!("its static mapping has {} bytes, the limit is {MAPPING_BYTES_MAX}", text.len())
+                    let cause =
+                        format!("its static mapping has {} bytes, the limit is {MAPPING_BYTES_MAX}", text.len());
+                    BodyError::over_limit(fixed_limit::STATIC_TOPIC, cause)
                 }
             };
             left_out += 1;
-            first_left_out.get_or_insert_with(|| (format!("{name:.127}"), format!("{cause:.300}")));
+            first_left_out.get_or_insert_with(|| LeftOut { topic: format!("{name:.127}"), cause });
         });
-        head.broker.version = version.map_err(invalid)?;
+        head.broker.version = version.map_err(invalid_body)?;
         head.has_unreadable = left_out > 0;
 
         // As with the real server, a broker with static topics deletes none. Nor does a single topic: that is how brokers announce a
@@ -240,7 +251,7 @@ pub(crate) struct Repetitions {
 
 impl Repetitions {
     /// As [`Registration::check`]; none if the same registration was a repetition with the same routes.
-    pub(crate) fn check(&self, told: Registration, state: &State, deletes: bool) -> Result<Option<Checked>, String> {
+    pub(crate) fn check(&self, told: Registration, state: &State, deletes: bool) -> Result<Option<Checked>, BodyError> {
         let Registration { head, checksum, is_compressed, body } = &told;
         let digest = self.hasher.hash_one((head.encode_to_vec(), checksum, is_compressed, body));
         let changes = tables::changes(state);
@@ -260,8 +271,8 @@ impl Repetitions {
     }
 }
 
-fn strict(body: Bytes) -> Result<Bytes, String> {
-    Ok(match json::strict(&body).map_err(invalid)? {
+fn strict(body: Bytes) -> Result<Bytes, BodyError> {
+    Ok(match json::strict(&body).map_err(invalid_body)? {
         Cow::Owned(quoted) => quoted.into(),
         Cow::Borrowed(_) => body,
     })
@@ -269,6 +280,10 @@ fn strict(body: Bytes) -> Result<Bytes, String> {
 
 fn invalid(cause: impl std::fmt::Display) -> String {
     format!("invalid registration: {cause}")
+}
+
+fn invalid_body(error: BodyError) -> BodyError {
+    BodyError { text: invalid(error.text), limit: error.limit }
 }
 
 /// The checksum that brokers send: CRC-32 without its highest bit.

@@ -37,7 +37,7 @@ fn compressed(version: &str, topics: &[&str], mappings: &[&str]) -> Frame {
 }
 
 fn check(frame: &Frame) -> Result<Checked, String> {
-    Registration::of(frame)?.check(&Ensemble::new().state, false)
+    Registration::of(frame)?.check(&Ensemble::new().state, false).map_err(|error| error.text)
 }
 
 fn commands(checked: &Checked, bytes_max: usize) -> Vec<Register> {
@@ -56,7 +56,7 @@ fn peak(frame: &Frame) -> (u64, Option<String>) {
     let mut refusal = None;
     let used = allocation_counter::measure(|| match Registration::of(frame).unwrap().check(&state, false) {
         Ok(checked) => checked.commands(&state, 512 << 10, &mut drop),
-        Err(remark) => refusal = Some(remark),
+        Err(error) => refusal = Some(error.text),
     });
     (used.bytes_max, refusal)
 }
@@ -67,7 +67,7 @@ fn a_compressed_registration_says_the_same_as_a_plain_one() {
     let long = format!("U 1 -1 4 SINGLE_TAG {}", "x".repeat(5000));
     let mut frame = compressed(version, &["T 4 8 6 SINGLE_TAG", &long, "V x"], &[r#"{"m":{0:1},"topic":"T"}"#]);
     let checked = check(&frame).unwrap();
-    assert_eq!((checked.left_out, checked.first_left_out.as_ref().unwrap().0.as_str()), (1, "V"));
+    assert_eq!((checked.left_out, checked.first_left_out.as_ref().unwrap().topic.as_str()), (1, "V"));
     let [command] = &commands(&checked, usize::MAX)[..] else { panic!("several commands") };
     assert_eq!(command.broker.version, DataVersion { counter: 7, state_version: 2, timestamp: 9 });
     let queues = |read, write, permissions| Queues { read, write, permissions, system_flag: 0 };
@@ -97,10 +97,20 @@ fn long_names_and_static_topics_fit_into_requests() {
     let wrapper = json!({"topicConfigTable": table, "topicQueueMappingInfoMap": mappings});
     let checked = check(&frame(&[], json::write(&json!({"topicConfigSerializeWrapper": wrapper})))).unwrap();
     assert_eq!(checked.left_out, 1);
+    assert_eq!(checked.first_left_out.as_ref().unwrap().cause.limit, Some(fixed_limit::STATIC_TOPIC));
     let commands = commands(&checked, 100_000);
     let count = |of: fn(&Register) -> usize| commands.iter().map(of).sum::<usize>();
     assert_eq!((count(|part| part.topics.len()), count(|part| part.mappings.len())), (299, 299));
     assert!(commands.iter().skip_while(|part| part.topics.is_empty()).skip(1).all(|part| part.mappings.is_empty()));
+}
+
+#[test]
+fn a_refused_body_names_its_limit() {
+    let state = Ensemble::new().state;
+    let limit = |frame: &Frame| Registration::of(frame).unwrap().check(&state, false).err().unwrap().limit;
+    assert_eq!(limit(&compressed("{}", &[], &[&"m".repeat(2 << 20)])), Some(fixed_limit::STATIC_TOPIC));
+    assert_eq!(limit(&frame(&[], "[".repeat(1000).into())), Some(fixed_limit::REGISTRATION));
+    assert_eq!(limit(&frame(&[], Bytes::from_static(b"{"))), None);
 }
 
 #[test]

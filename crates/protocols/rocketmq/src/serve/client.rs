@@ -164,8 +164,9 @@ impl Client {
         Ok([self.member.share().try_reserve(first)?, self.member.share().try_reserve(bytes - first)?])
     }
 
-    /// The refusal of a request for which the budget has no room.
+    /// The refusal of a request for which the budget has no room. The status counts it.
     pub(super) fn out_of_memory(&self) -> Response {
+        self.member.note_limit("limits.client_memory_bytes");
         let limit = self.member.limits().client_memory_bytes;
         let remark = format!("too many requests: limits.client_memory_bytes = {limit} reached. Try again later");
         Response::refused(code::SYSTEM_BUSY, remark)

@@ -25,7 +25,7 @@ use crate::progress::Heartbeat;
 use crate::query::replicas;
 use crate::tables;
 use crate::wire::json::List;
-use crate::wire::{Frame, Response, json};
+use crate::wire::{Frame, Response};
 
 /// The codes of requests, by the names of the real server.
 pub(super) mod request {
@@ -73,7 +73,7 @@ pub(super) fn reply(client: &Arc<Client>, view: &View, frame: &Frame) -> Option<
         request::CONTROLLER_APPLY_BROKER_ID => apply_id(frame),
         request::CONTROLLER_REGISTER_BROKER => return Some(join(client, view, frame).unwrap_or_else(Reply::Now)),
         request::CONTROLLER_ELECT_MASTER => return Some(elect(client, frame).unwrap_or_else(Reply::Now)),
-        request::CONTROLLER_ALTER_SYNC_STATE_SET => alter_in_sync(frame),
+        request::CONTROLLER_ALTER_SYNC_STATE_SET => alter_in_sync(client, frame),
         request::CLEAN_BROKER_DATA => clean(frame),
         _ => return None,
     };
@@ -204,7 +204,7 @@ fn sets(client: &Arc<Client>, view: &View, frame: &Frame) -> Result<Reply, Respo
     if frame.field(previous_controllers::ASKED_BY_MEMBER).is_some() {
         return Err(invalid("rocketmq.previous_controllers names a member of Conclave"));
     }
-    let mut names = match json::read::<List<String>>(&frame.body) {
+    let mut names = match client.read_json::<List<String>>(&frame.body) {
         Ok(List(names)) => names,
         Err(_) if frame.body.is_empty() => Vec::new(),
         Err(error) => return Err(invalid(&format!("the body is no list of broker names: {error}"))),
@@ -330,8 +330,8 @@ struct InSync {
     sync_state_set_epoch: i32,
 }
 
-fn alter_in_sync(frame: &Frame) -> Result<Kind, Response> {
-    let body: InSync = json::read(&frame.body).map_err(|error| {
+fn alter_in_sync(client: &Client, frame: &Frame) -> Result<Kind, Response> {
+    let body: InSync = client.read_json(&frame.body).map_err(|error| {
         Response::refused(code::CONTROLLER_INVALID_REQUEST, format!("invalid syncStateSet: {error}"))
     })?;
     let in_sync = body.sync_state_set.0.iter().map(|id| replica_id(*id, code::CONTROLLER_INVALID_REPLICAS));

@@ -12,10 +12,10 @@ use tracing::warn;
 
 use super::client::{Client, INLINE_BYTES, Reply};
 use super::requests::{renew, submit};
-use crate::error::code;
+use crate::error::{BodyError, code};
 use crate::prepare::IS_PARTLY_TAKEN;
 use crate::query::routes;
-use crate::registration::{Checked, PASS_BYTES, Registration};
+use crate::registration::{Checked, LeftOut, PASS_BYTES, Registration};
 use crate::tables::{self, SETTINGS};
 use crate::wire::{Frame, Response};
 
@@ -63,7 +63,10 @@ pub(super) fn reply(client: &Arc<Client>, view: &View, frame: &Frame) -> Reply {
 
     let checked = match registration.check(view, deletes) {
         Ok(checked) => checked,
-        Err(remark) => return Reply::Now(refused(&registering.address, remark)),
+        Err(error) => {
+            client.note_body_error(&error);
+            return Reply::Now(refused(&registering.address, error.text));
+        }
     };
     registering.log_left_out(&checked);
 
@@ -93,8 +96,8 @@ fn refused(broker: &str, remark: String) -> Response {
 
 impl Registering {
     fn log_left_out(&self, checked: &Checked) {
-        if let Some((topic, cause)) = &checked.first_left_out {
-            self.client.note_remark(cause);
+        if let Some(LeftOut { topic, cause }) = &checked.first_left_out {
+            self.client.note_body_error(cause);
             let broker = &self.address;
             let topics = checked.left_out;
             warn!(?broker, topics, "topic {topic:?} is left out of the registration: {cause}");
@@ -118,11 +121,11 @@ impl Registering {
             Ok(checked.map(|checked| (client.member.share().charge(checked.list_bytes()), checked, view)))
         };
         let checked = self.client.on_thread(&shared.readers, check).await;
-        let Some((list, checked, view)) =
-            checked.map_err(|remark: String| Response::refused(code::SYSTEM_ERROR, remark))?
-        else {
-            return Ok(());
-        };
+        let checked = checked.map_err(|error: BodyError| {
+            self.client.note_body_error(&error);
+            Response::refused(code::SYSTEM_ERROR, error.text)
+        })?;
+        let Some((list, checked, view)) = checked else { return Ok(()) };
 
         self.log_left_out(&checked);
         if checked.is_repetition {

@@ -19,7 +19,7 @@ use crate::query::routes::{self, Form, Listed};
 use crate::registration::ZONE_NAME;
 use crate::settings::RocketMqSettings;
 use crate::tables::{self, BROKERS, DataVersion, NAME_BYTES, Queues, SETTINGS, TOPICS, is_name};
-use crate::wire::json::{self, List};
+use crate::wire::json::List;
 use crate::wire::{Frame, Response};
 
 /// The codes of requests, by the names of the real server.
@@ -116,7 +116,7 @@ fn decode(client: &Arc<Client>, frame: &Frame) -> Reply {
         }
         request::QUERY_DATA_VERSION => return Reply::Now(data_version(client, &view, frame)),
         request::UNREGISTER_BROKER => unregistration(frame),
-        request::REGISTER_TOPIC_IN_NAMESRV => topic(frame),
+        request::REGISTER_TOPIC_IN_NAMESRV => topic(client, frame),
         request::DELETE_TOPIC_IN_NAMESRV => {
             let cluster = frame.field("clusterName").map(str::to_owned);
             name(frame, "topic").map(|topic| Kind::DeleteTopic(DeleteTopic { topic, cluster }))
@@ -196,7 +196,7 @@ fn read(client: &Arc<Client>, view: &View, frame: &Frame) -> Option<Reply> {
 /// Whether the routes have another version of a broker's topics.
 fn data_version(client: &Client, view: &View, frame: &Frame) -> Response {
     let known = renew(client, view, frame);
-    let asked: DataVersion = match json::read(&frame.body) {
+    let asked: DataVersion = match client.read_json(&frame.body) {
         Ok(asked) => asked,
         Err(error) => return Response::refused(code::SYSTEM_ERROR, format!("invalid dataVersion: {error}")),
     };
@@ -263,10 +263,10 @@ struct TopicQueues {
     topic_sys_flag: i32,
 }
 
-fn topic(frame: &Frame) -> Result<Kind, Response> {
+fn topic(client: &Client, frame: &Frame) -> Result<Kind, Response> {
     let invalid =
         |error: &dyn std::fmt::Display| Response::refused(code::SYSTEM_ERROR, format!("invalid topic: {error}"));
-    let route: TopicRoute = json::read(&frame.body).map_err(|error| invalid(&error))?;
+    let route: TopicRoute = client.read_json(&frame.body).map_err(|error| invalid(&error))?;
     let mut queues = std::collections::BTreeMap::new();
     for TopicQueues { broker_name, perm, read_queue_nums, write_queue_nums, topic_sys_flag } in route.queue_datas.0 {
         if !is_name(&broker_name) {

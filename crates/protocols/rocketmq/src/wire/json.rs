@@ -9,17 +9,24 @@ use serde::de::{DeserializeOwned, Error as _, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::ser::{CharEscape, CompactFormatter, Formatter, Serializer};
 
+use crate::error::{BodyError, fixed_limit};
+
 /// The deepest nesting, and the longest string. The parser allocates for both, also where it skips them.
 const DEPTH_MAX: usize = 128;
 const STRING_BYTES_MAX: usize = 1 << 20;
 /// The most elements of a [`List`].
 const ELEMENTS_MAX: usize = 16_384;
+/// The start of the error of a longer one. Serde's errors hold only a text, so [`read`] knows the limit by it.
+const LONG_LIST: &str = "a list has more than";
 
 /// Reads a body.
-pub(crate) fn read<T: DeserializeOwned>(body: &[u8]) -> Result<T, serde_json::Error> {
-    // An error may quote a long string of the body.
-    let short = |error: serde_json::Error| serde_json::Error::custom(format!("{:.300}", error.to_string()));
-    serde_json::from_slice(&strict(body)?).map_err(short)
+pub(crate) fn read<T: DeserializeOwned>(body: &[u8]) -> Result<T, BodyError> {
+    serde_json::from_slice(&strict(body)?).map_err(|error| {
+        // An error may quote a long string of the body.
+        let text = format!("{:.300}", error.to_string());
+        let limit = text.starts_with(LONG_LIST).then_some(fixed_limit::LIST);
+        BodyError { text, limit }
+    })
 }
 
 /// A string that is copied only if it has escapes.
@@ -45,7 +52,7 @@ impl<'de, T: Deserialize<'de>> Visitor<'de> for List<T> {
     fn visit_seq<A: SeqAccess<'de>>(mut self, mut elements: A) -> Result<List<T>, A::Error> {
         while let Some(element) = elements.next_element()? {
             if self.0.len() == ELEMENTS_MAX {
-                return Err(A::Error::custom(format!("a list has more than {ELEMENTS_MAX} elements")));
+                return Err(A::Error::custom(format!("{LONG_LIST} {ELEMENTS_MAX} elements")));
             }
             self.0.push(element);
         }
@@ -173,7 +180,7 @@ impl Formatter for BareKeys {
 ///
 /// # Errors
 /// It is nested too deeply, or has too long a string.
-pub(crate) fn strict(body: &[u8]) -> Result<Cow<'_, [u8]>, serde_json::Error> {
+pub(crate) fn strict(body: &[u8]) -> Result<Cow<'_, [u8]>, BodyError> {
     let mut keys = 0;
     bare_keys(body, |_| keys += 1)?;
     if keys == 0 {
@@ -193,8 +200,7 @@ pub(crate) fn strict(body: &[u8]) -> Result<Cow<'_, [u8]>, serde_json::Error> {
 }
 
 /// Shows the place of each key that is a bare number.
-fn bare_keys(body: &[u8], mut found: impl FnMut(std::ops::Range<usize>)) -> Result<(), serde_json::Error> {
-    let refused = |cause: String| Err(serde_json::Error::custom(cause));
+fn bare_keys(body: &[u8], mut found: impl FnMut(std::ops::Range<usize>)) -> Result<(), BodyError> {
     let mut at = 0;
     let mut depth = 0_usize;
     let mut begins_key = false;
@@ -211,10 +217,14 @@ fn bare_keys(body: &[u8], mut found: impl FnMut(std::ops::Range<usize>)) -> Resu
                     }
                 }
                 if at - start > STRING_BYTES_MAX {
-                    return refused(format!("a string has more than {STRING_BYTES_MAX} bytes"));
+                    let text = format!("a string has more than {STRING_BYTES_MAX} bytes");
+                    return Err(BodyError::over_limit(fixed_limit::STRING, text));
                 }
             }
-            b'{' | b'[' if depth == DEPTH_MAX => return refused(format!("it has more than {DEPTH_MAX} levels")),
+            b'{' | b'[' if depth == DEPTH_MAX => {
+                let text = format!("it has more than {DEPTH_MAX} levels");
+                return Err(BodyError::over_limit(fixed_limit::REGISTRATION, text));
+            }
             b'{' | b'[' => depth += 1,
             b'}' | b']' => depth = depth.saturating_sub(1),
             b'-' | b'0'..=b'9' if begins_key => {
@@ -257,10 +267,11 @@ mod tests {
     fn lists_strings_and_levels_have_limits() {
         let list = |count: usize| read::<List<u8>>(format!("[{}0]", "0,".repeat(count - 1)).as_bytes());
         assert_eq!(list(ELEMENTS_MAX).unwrap().0.len(), ELEMENTS_MAX);
-        assert!(list(ELEMENTS_MAX + 1).is_err());
+        assert_eq!(list(ELEMENTS_MAX + 1).err().unwrap().limit, Some(fixed_limit::LIST));
         let nested = |levels: usize| "[".repeat(levels) + &"]".repeat(levels);
         assert!(strict(nested(DEPTH_MAX).as_bytes()).is_ok() && strict(nested(DEPTH_MAX + 1).as_bytes()).is_err());
-        assert!(strict(format!("\"{}\"", "x".repeat(STRING_BYTES_MAX)).as_bytes()).is_err());
+        let long = format!("\"{}\"", "x".repeat(STRING_BYTES_MAX));
+        assert_eq!(strict(long.as_bytes()).unwrap_err().limit, Some(fixed_limit::STRING));
     }
 
     #[test]
