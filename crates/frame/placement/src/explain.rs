@@ -72,7 +72,7 @@ impl Planner {
             notes: shard.replicas.iter().filter_map(|replica| inquiry.note(replica)).collect(),
             ..ShardExplanation::default()
         };
-        explanation.notes.extend(inquiry.pin_notes());
+        inquiry.note_pin(&mut explanation);
         inquiry.conclude(&mut explanation);
         Some(explanation)
     }
@@ -121,17 +121,21 @@ impl Inquiry<'_> {
         }
     }
 
-    fn pin_notes(&self) -> Vec<String> {
+    fn note_pin(&self, explanation: &mut ShardExplanation) {
         let pin: Vec<&str> = self.shard.pin.iter().map(|&node| self.name(node)).collect();
-        let mut notes = Vec::from_iter((!pin.is_empty()).then(|| format!("It is pinned to {}.", pin.join(", "))));
+        if !pin.is_empty() {
+            explanation.notes.push(format!("It is pinned to {}.", pin.join(", ")));
+        }
+
         for &node in self.shard.pin.iter().filter(|&&node| !self.shard.has(node)) {
             let pinned_in_zone = self.in_zone(node).filter(|replica| self.shard.pin.contains(&replica.node)).count();
             if let Some(decider) = self.refusal(node, pinned_in_zone) {
                 let reason = self.reason(decider, node, Need::Replica);
-                notes.push(format!("{} cannot take it ({}: {reason}).", self.name(node), decider.name()));
+                let note = format!("{} cannot take it ({}: {reason}).", self.name(node), decider.name());
+                explanation.pin_refusals.insert(self.name(node).to_owned(), note.clone());
+                explanation.notes.push(note);
             }
         }
-        notes
     }
 
     /// Sentences on what holds back a hand-over for balance.

@@ -1,5 +1,7 @@
 //! Steps, progress and dry runs: the output of the planner.
 
+use std::collections::BTreeMap;
+
 use crate::model::{NodeId, ShardId};
 
 /// One change of one shard that may start now.
@@ -311,6 +313,8 @@ pub struct ShardExplanation {
     pub in_sync: Vec<String>,
     /// Sentences on absent nodes, moves under way and replicas that may not stay.
     pub notes: Vec<String>,
+    /// For each pinned node that a decider refuses, by its name, the note that says so.
+    pub pin_refusals: BTreeMap<String, String>,
     /// Whether a replica is missing or must move. If not, the groups tell where one could move for balance.
     pub needs_node: bool,
     /// The sentence that leads to the groups, without its last mark.

@@ -22,6 +22,9 @@ pub const INSTANCE_SUBJECT: SubjectForm = SubjectForm {
 /// A subject of at most this length was not cut.
 const UNCUT_BYTES: usize = 316;
 
+/// Ends the subject at the start of an evidence. A record has no field for a second subject, so this is part of the stored format.
+const SUBJECT_END: &str = ", ";
+
 pub(crate) fn service_subject(service: &ServiceName) -> String {
     format!("service/{service}")
 }
@@ -35,12 +38,17 @@ pub(crate) fn is_subject(decision: &Decision<'_>, subject: &str) -> bool {
     decision.subject == subject || (decision.subject.len() > UNCUT_BYTES && subject.starts_with(decision.subject))
 }
 
+/// The evidence of a record about an instance of Eureka. [`address_subject`] reads it.
+pub(crate) fn evidence_at(subject: &str, evidence: &str) -> String {
+    format!("{subject}{SUBJECT_END}{evidence}")
+}
+
 /// The subject of the address in a record. A record about an instance of Eureka has it at the start of its evidence.
 fn address_subject<'a>(decision: &Decision<'a>) -> &'a str {
     if decision.subject.starts_with("instance/") || decision.subject.starts_with("service/") {
         decision.subject
     } else {
-        decision.evidence.split_once(", ").map_or("", |(subject, _)| subject)
+        decision.evidence.split_once(SUBJECT_END).map_or("", |(subject, _)| subject)
     }
 }
 
@@ -142,4 +150,18 @@ fn publication(listed: &Listed) -> String {
 fn protection(state: &State, name: &ServiceName) -> Option<String> {
     let is_protected = read::select(state, name, &[], false).is_protected;
     is_protected.then(|| "The protection threshold is reached: clients get all instances as healthy.".to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_evidence_of_an_instance_of_eureka_keeps_its_stored_form() {
+        let address = "instance/public/G/a/10.0.0.1:80";
+        let evidence = &evidence_at(address, "registered by x, y");
+        assert_eq!(evidence, "instance/public/G/a/10.0.0.1:80, registered by x, y");
+        let decision = Decision { subject: "A/1", action: "was removed", cause: "", evidence, is_routine: false };
+        assert_eq!(address_subject(&decision), address);
+    }
 }

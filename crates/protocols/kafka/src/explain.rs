@@ -18,20 +18,23 @@ pub(crate) const SUBJECTS: &[SubjectForm] = &[
     SubjectForm { form: BALANCE_SUBJECT, meaning: "the orders for balancing: settings, runs and stops" },
 ];
 
-/// The action of a decision that fences a broker.
+/// The action of a decision that fences a broker. Readers find such records by it, so it is part of the stored format: do not reword it.
 pub(crate) const FENCED: &str = "fenced";
 
 /// No topic name has a slash.
 const BROKER_PREFIX: &str = "broker/";
-
-/// The first word of the event that creates a partition.
-const CREATED: &str = "created";
 
 /// The most changes of a partition, and the most decisions, that are told.
 const EVENTS: usize = 40;
 
 /// The most bytes at the end of the metadata log that are searched for the changes of a partition.
 const SEARCHED_BYTES: usize = 64 << 20;
+
+/// The changes of one batch in a partition.
+struct Change {
+    event: ProtocolEvent,
+    is_creation: bool,
+}
 
 /// The subject of a broker in the decision log.
 pub(crate) fn broker_subject(broker: i32) -> String {
@@ -139,10 +142,10 @@ fn changes(tables: Tables<'_>, partition: &PartitionRecord) -> (Vec<ProtocolEven
             && let Ok(batch) = decode_batch(&mut &*batch.bytes)
             && let Some(change) = event(&batch, partition)
         {
-            if change.text.starts_with(CREATED) {
-                created = change.unix_milliseconds;
+            if change.is_creation {
+                created = change.event.unix_milliseconds;
             }
-            changes.push(change);
+            changes.push(change.event);
         }
     }
 
@@ -206,20 +209,21 @@ fn remedy(partition: &PartitionRecord) -> String {
 }
 
 /// The changes of a batch in the partition, with the changes of brokers beside them.
-fn event(batch: &Batch, partition: &PartitionRecord) -> Option<ProtocolEvent> {
+fn event(batch: &Batch, partition: &PartitionRecord) -> Option<Change> {
     if batch.is_control {
         return None;
     }
     let records: Vec<Record> =
         batch.records.iter().filter_map(|record| Some(Record::decode(&record.value).ok()?.0)).collect();
+    let first = records.iter().find(|record| change(record, partition).is_some())?;
+    let is_creation = matches!(first, Record::Partition(_));
+
     let changed: Vec<String> = records.iter().filter_map(|record| change(record, partition)).collect();
-    if changed.is_empty() {
-        return None;
-    }
     let causes: Vec<String> = records.iter().filter_map(cause).collect();
     let causes = if causes.is_empty() { String::new() } else { format!(" because {}", causes.join(" and ")) };
     let unix_milliseconds = u64::try_from(batch.timestamp).unwrap_or(0);
-    Some(ProtocolEvent { unix_milliseconds, text: format!("{}{causes}", changed.join(", ")) })
+    let event = ProtocolEvent { unix_milliseconds, text: format!("{}{causes}", changed.join(", ")) };
+    Some(Change { event, is_creation })
 }
 
 fn change(record: &Record, partition: &PartitionRecord) -> Option<String> {
@@ -227,7 +231,7 @@ fn change(record: &Record, partition: &PartitionRecord) -> Option<String> {
         Record::Partition(created)
             if (created.topic_id, created.partition_id) == (partition.topic_id, partition.partition_id) =>
         {
-            Some(format!("{CREATED} on brokers {}, broker {} leads", list(&created.replicas), created.leader))
+            Some(format!("created on brokers {}, broker {} leads", list(&created.replicas), created.leader))
         }
         Record::PartitionChange(change)
             if (change.topic_id, change.partition_id) == (partition.topic_id, partition.partition_id) =>

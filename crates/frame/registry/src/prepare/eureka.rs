@@ -13,7 +13,7 @@ use crate::eureka::{
     Cancel, Change, MergeMetadata, Register, Registration, Renew, Scope, SetStatus, Source, Standing, Status, Target,
     application_name, mapping,
 };
-use crate::explain::instance_subject;
+use crate::explain::{evidence_at, instance_subject};
 use crate::model::{Address, Publisher, ServiceName, SessionId};
 use crate::presence::{Clients, kept_override_key};
 use crate::read::{self, Listed};
@@ -272,7 +272,7 @@ impl Decider<'_, '_> {
     fn record_own(&mut self, stored: &Stored, reason: Reason<'_>) {
         let Registration { application, id, .. } = &stored.registration;
         let address = instance_subject(&service_of(&stored.key), &stored.registration.address());
-        let evidence = format!("{address}, {}", reason.evidence);
+        let evidence = evidence_at(&address, reason.evidence);
         self.record(&format!("{application}/{id}"), Reason { evidence: &evidence, ..reason });
     }
 

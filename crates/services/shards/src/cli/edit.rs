@@ -189,10 +189,7 @@ fn check_deciders(draft: &Draft, survey: &Survey<'_>, shard: &str, to: &str) -> 
         return Ok(());
     }
 
-    // The explanation has a note for each pinned worker that a decider refuses.
-    let lines = group.explain(shard, now).map(|explanation| explanation.lines).unwrap_or_default();
-    let reason =
-        lines.iter().find_map(|line| line.get(line.find(&format!("{to} cannot take it"))?..)).map(str::to_owned);
+    let reason = group.pin_refusal(shard, to, now);
     let reason = reason.unwrap_or_else(|| format!("See `conclave why placement/{}/{shard}`", group.name()));
     bail!("the deciders refuse this move of {shard}. {}", reason.trim_end_matches('.'))
 }

@@ -17,7 +17,8 @@ const SHORT_PAUSE_MILLISECONDS: u64 = 10_000;
 /// A new group waits for this time after its last new worker, and for the second time at most.
 const GATHERING_MILLISECONDS: [u64; 2] = [1_000, 5_000];
 
-/// The start of the reason for [`Duty::CatchUp`]. A new leader knows that duty by it.
+/// The start of the reason for [`Duty::CatchUp`]. A new leader knows that duty by this text in the status,
+/// so it is part of the stored format: do not reword it.
 const UNLISTED: &str = "the primary has not listed its copy";
 
 /// The work whose report a worker owes.

@@ -265,6 +265,11 @@ impl Group {
         Some(Explanation { lines, summary, answers: answers.collect() })
     }
 
+    /// The sentence that says why the deciders refuse a worker to which the shard is pinned.
+    pub(crate) fn pin_refusal(&self, name: &str, worker: &str, now_milliseconds: u64) -> Option<String> {
+        self.planner.explain(self.shard_id(name)?, now_milliseconds)?.pin_refusals.remove(worker)
+    }
+
     /// Sentences on the reports and the permissions for which a shard waits.
     fn waits(&self, name: &str, draft: &Draft<'_>) -> Vec<String> {
         let Shard { epoch, primary, releasing, successor, .. } = &draft.shard;

@@ -8,6 +8,7 @@ use super::KeyValue;
 use crate::keys::{self, NAME_RULE};
 use crate::values::{Status, Worker};
 
+/// A new leader knows this problem by its text in the status, so it is part of the stored format: do not reword it.
 const NO_LEASE: &str = "it has no lease";
 
 /// A worker that has a key or takes part in a shard.

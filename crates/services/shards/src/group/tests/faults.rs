@@ -448,7 +448,9 @@ fn a_copy_that_its_primary_never_lists_is_named_frees_its_slot_and_is_kept() {
     wait(&mut world, 3_500_000);
     assert_eq!((world.loads()[3].0, world.loads()[4].0, world.status().silent.len()), (2, 0, 0));
     wait(&mut world, 100_000);
-    assert!(world.status().silent.get("a4").is_some_and(|it| it.contains("`in_sync`")), "{:?}", world.status());
+    // Leaders of all releases read this start of the reason.
+    let is_unlisted = |reason: &String| reason.starts_with("the primary has not listed its copy");
+    assert!(world.status().silent.get("a4").is_some_and(is_unlisted), "{:?}", world.status());
     world.elect();
     assert_eq!(world.run(), [], "a new leader knows the silent worker");
     wait(&mut world, 86_400_000);
