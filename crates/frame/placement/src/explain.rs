@@ -157,7 +157,10 @@ impl Inquiry<'_> {
 
     /// The verdict for a shard whose planned node is throttled, although another node could take the replica now.
     fn planned_wait(&self, need: Need) -> Option<String> {
-        let to = self.next_target.filter(|_| need != Need::Nothing)?;
+        if need == Need::Nothing {
+            return None;
+        }
+        let to = self.next_target?;
         let (Answer::Throttle, Some(decider)) = self.answer(to, need) else { return None };
         Some(format!(
             "The planned copy to {} waits ({}: {})",
@@ -190,7 +193,8 @@ impl Inquiry<'_> {
         } else {
             (self.in_zone(id).count() > self.zone_limit).then_some(Decider::Awareness)
         };
-        let broken = decider.filter(|_| rules.corrects_violations).map(|decider| Cause::Violation(id, decider));
+        let broken =
+            if rules.corrects_violations { decider.map(|decider| Cause::Violation(id, decider)) } else { None };
         rules.eviction(id, planner.node(id)).or(broken)
     }
 

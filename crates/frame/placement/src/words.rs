@@ -93,9 +93,9 @@ impl ShardExplanation {
         let mut lines = vec![first];
         lines.extend(self.notes.iter().cloned());
         let verdict = format!("{}{}", self.verdict, if self.groups.is_empty() { '.' } else { ':' });
-        match lines.last_mut().filter(|_| self.notes.len() == 1) {
-            Some(note) => *note += &format!(" {verdict}"),
-            None => lines.push(verdict),
+        match lines.last_mut() {
+            Some(note) if self.notes.len() == 1 => *note += &format!(" {verdict}"),
+            _ => lines.push(verdict),
         }
 
         let lists: Vec<String> = self.groups.iter().map(|group| names(&group.nodes)).collect();
@@ -114,15 +114,19 @@ impl ShardExplanation {
     pub fn summary(&self) -> String {
         let is_held = self.needs_node && self.groups.iter().all(|group| group.answer != Answer::Yes);
         let mut deciders: Vec<&str> = Vec::new();
-        for group in self.groups.iter().filter(|_| is_held) {
-            if !deciders.contains(&group.decider) {
+        for group in &self.groups {
+            if is_held && !deciders.contains(&group.decider) {
                 deciders.push(group.decider);
             }
         }
         let deciders = if deciders.is_empty() { String::new() } else { format!(" ({})", deciders.join(", ")) };
         let advice = self.advice.as_ref().map(|advice| format!(" {advice}")).unwrap_or_default();
         // Without answers, the notes tell which node is awaited, and for how long.
-        let notes: String = self.notes.iter().filter(|_| self.groups.is_empty()).flat_map(|note| [note, " "]).collect();
+        let notes: String = if self.groups.is_empty() {
+            self.notes.iter().flat_map(|note| [note, " "]).collect()
+        } else {
+            String::new()
+        };
         let throttled = self.groups.iter().find(|group| is_held && group.answer == Answer::Throttle);
         let limit = throttled.map(|group| format!(" For {}: {}.", names(&group.nodes), group.reason));
         format!("{notes}{}{deciders}.{}{advice}", self.verdict, limit.unwrap_or_default())

@@ -335,7 +335,9 @@ pub fn session_instances(state: &State, session: SessionId) -> Vec<(ServiceName,
     let mut rows = state.lease_rows(session.lease());
     let mut found = Vec::new();
     while let Some((table, key)) = rows.next() {
-        if let Some(row) = state.get(table, key).filter(|_| table == INSTANCES) {
+        if let Some(row) = state.get(table, key)
+            && table == INSTANCES
+        {
             found.push((service_of(key), Listed::of(state, key, row)));
         }
     }

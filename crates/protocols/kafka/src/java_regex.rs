@@ -153,7 +153,8 @@ impl<'p> Rewriter<'p> {
 
 /// `n`, `n,` or `n,m`.
 fn are_counts(text: &str) -> bool {
-    let count = |digits: &str| digits.parse::<i32>().ok().filter(|_| digits.bytes().all(|byte| byte.is_ascii_digit()));
+    let count =
+        |digits: &str| if digits.bytes().all(|byte| byte.is_ascii_digit()) { digits.parse::<i32>().ok() } else { None };
     let (least, most) = text.split_once(',').unwrap_or((text, ""));
     count(least).is_some_and(|least| most.is_empty() || count(most).is_some_and(|most| least <= most))
 }

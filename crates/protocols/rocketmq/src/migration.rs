@@ -199,14 +199,18 @@ pub(crate) fn choose_master(
     let chosen = moved.iter().filter(|replica| designated.is_none_or(|id| id == replica.id)).max_by_key(rank);
     let chosen = chosen.ok_or("the set has no such replica. `mqadmin getSyncStateSet` lists the IDs")?;
 
-    if let Some(cause) = ambiguity(&moved, chosen.position.epoch).filter(|_| designated.is_none()) {
+    if designated.is_none()
+        && let Some(cause) = ambiguity(&moved, chosen.position.epoch)
+    {
         return Err(format!("{cause}: `mqadmin electMaster -a MEMBER -c {} -bn {name} -b ID`", set.cluster));
     }
     if let Some(conflict) = moved.iter().filter(|other| other.id != chosen.id).find_map(|other| chosen.conflict(other))
     {
         return Err(conflict);
     }
-    if let Some(empty) = emptied(takeover, &moved).filter(|_| designated.is_none()) {
+    if designated.is_none()
+        && let Some(empty) = emptied(takeover, &moved)
+    {
         return Err(format!(
             "broker {empty} has no messages, and no broker that has some was last seen in sync. Start it with its former store. If \
              that is lost for good, run `mqadmin electMaster -a MEMBER -c {} -bn {name} -b {}`",
@@ -245,7 +249,7 @@ fn emptied<'a>(takeover: &Takeover, moved: &[MovedReplica<'a>]) -> Option<&'a st
     let (filled, empty): (Vec<_>, Vec<_>) = moved.iter().partition(|replica| replica.position.offset > 0);
     let is_known = !takeover.in_sync.is_empty() && !filled.is_empty();
     let is_behind = is_known && filled.iter().all(|replica| !takeover.in_sync.contains(&replica.id));
-    empty.first().filter(|_| is_behind).map(|replica| replica.address)
+    if is_behind { empty.first().map(|replica| replica.address) } else { None }
 }
 
 /// Why the set waits for this replica, and the next step.

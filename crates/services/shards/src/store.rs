@@ -97,7 +97,10 @@ pub fn apply(group: &mut Group, change: &Change) {
 
 /// A group with all its keys. It takes time and memory for each. `None` unless the group [`exists`].
 pub fn load(state: &State, name: &str, limits: Limits, now_unix_milliseconds: u64) -> Option<Group> {
-    let mut group = exists(state, name).then(|| Group::new(name, limits))?;
+    if !exists(state, name) {
+        return None;
+    }
+    let mut group = Group::new(name, limits);
     put_page(&mut group, state, &keys::prefix(name), b"", usize::MAX);
     group.advance(state.revision(), now_unix_milliseconds);
     Some(group)
@@ -106,14 +109,20 @@ pub fn load(state: &State, name: &str, limits: Limits, now_unix_milliseconds: u6
 /// A group without its assignments and reports, which are most of its keys. It lacks the sizes and the awaited reports.
 pub fn load_routing(state: &State, name: &str, now_unix_milliseconds: u64) -> Option<Group> {
     let parts = [Key::Accepted, Key::Status, Key::Retry, Key::Evicted(""), Key::Worker(""), Key::Shard("")];
-    let rows = exists(state, name).then(|| rows_below(state, name, &parts))?;
+    if !exists(state, name) {
+        return None;
+    }
+    let rows = rows_below(state, name, &parts);
     Some(Group::load(name, rows.iter().map(|(key, row)| key_value(key, row)), state.revision(), now_unix_milliseconds))
 }
 
 /// A group with its workers and one shard. It takes no time for the other shards, and lacks their load on the workers.
 pub fn load_shard(state: &State, name: &str, shard: &str, now_unix_milliseconds: u64) -> Option<Group> {
     let parts = [Key::Accepted, Key::Status, Key::Retry, Key::Evicted(""), Key::Worker("")];
-    let mut rows = exists(state, name).then(|| rows_below(state, name, &parts))?;
+    if !exists(state, name) {
+        return None;
+    }
+    let mut rows = rows_below(state, name, &parts);
     let stored: Shard = get(state, name, Key::Shard(shard)).and_then(|row| decode(row.value())).unwrap_or_default();
     let workers = stored.replicas.iter().chain(&stored.dropping).chain(&stored.releasing);
     let own = workers.flat_map(|worker| [Key::Assignment { worker, shard }, Key::Report { worker, shard }]);

@@ -123,7 +123,10 @@ impl<'a> Survey<'a> {
     /// One line of the deciders, if the shard waits for a primary or for a worker. It takes time for each worker.
     pub(crate) fn reason(&self, shard: &ShardView) -> Option<String> {
         let waits = self.lacks_primary(&shard.value) || self.needs_worker(shard);
-        Some(waits.then(|| self.group.explain(&shard.name, self.now_unix_milliseconds))??.summary)
+        if !waits {
+            return None;
+        }
+        Some(self.group.explain(&shard.name, self.now_unix_milliseconds)?.summary)
     }
 }
 

@@ -25,7 +25,7 @@ pub fn encode(value: &impl Serialize) -> String {
 pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
     let text = json::trim(bytes);
     // serde also reads a struct from an array.
-    text.starts_with(b"{").then(|| serde_json::from_slice(text).ok())?
+    if text.starts_with(b"{") { serde_json::from_slice(text).ok() } else { None }
 }
 
 /// The value of `workers/W`.

@@ -140,7 +140,9 @@ impl Search<'_> {
         for &slot in slots.iter().filter(|&&slot| draft.is_copy(slot)) {
             let home = draft.home_of[slot as usize];
             let relay = self.index_of.get(home as usize).and_then(|&column| relays.get_mut(column as usize));
-            if let Some(relay) = relay.filter(|_| draft.is_legal(slot, home)) {
+            if let Some(relay) = relay
+                && draft.is_legal(slot, home)
+            {
                 *relay = slot;
             }
         }

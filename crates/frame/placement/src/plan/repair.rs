@@ -189,7 +189,7 @@ impl Repair<'_> {
             let shard = draft.shard(slot);
             let home = draft.home_of[slot as usize];
             // The largest replicas free a disk with the fewest moves.
-            let bytes = shard.bytes.filter(|_| draft.node(home).excess_bytes > 0);
+            let bytes = if draft.node(home).excess_bytes > 0 { shard.bytes } else { None };
             (shard.pin().contains(&home), Reverse(bytes), hash::mix(0, slot.into()))
         });
 

@@ -242,7 +242,7 @@ pub fn entry_by_id(state: &State, scope: &Scope, id: &str) -> Option<Entry> {
     services_in(state, scope).find_map(|service| {
         let application = application_name(&service.name);
         let may_have = id.contains(&service.name) || state.get(IDS, &id_key(scope, &application, id)).is_some();
-        may_have.then(|| entry(state, scope, &application, id)).flatten()
+        if may_have { entry(state, scope, &application, id) } else { None }
     })
 }
 

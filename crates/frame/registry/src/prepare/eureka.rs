@@ -157,8 +157,8 @@ impl Decider<'_, '_> {
         let before = old.as_ref().map(|old| old.standing);
         let overridden = before.and_then(|before| before.overridden()).or_else(|| self.take_kept_override(&by_id));
         let overridden = overridden.or(sent_override.filter(|status| *status != Status::Unknown));
-        let (status, winner) =
-            status_after(sent, overridden, before.filter(|_| !is_replica).map(|before| before.status()));
+        let previous = if is_replica { None } else { before.map(|before| before.status()) };
+        let (status, winner) = status_after(sent, overridden, previous);
         let mut standing = Standing {
             status_override: overridden.map(i32::from),
             dirty_milliseconds,
@@ -324,7 +324,9 @@ impl Decider<'_, '_> {
     /// Removes the instance with this key in `instances`, whose lease has ended.
     pub(super) fn evict(&mut self, key: &[u8], keeps_override: bool) {
         let stored = self.stored(key).expect("the row in a slot is an instance of Eureka");
-        if let Some(status) = stored.standing.status_override.filter(|_| keeps_override) {
+        if let Some(status) = stored.standing.status_override
+            && keeps_override
+        {
             let by_id = id_key(&Scope::of(&service_of(key)), &stored.registration.application, &stored.registration.id);
             let lease =
                 self.grant_new(if self.ends_held { HELD_GRACE_MILLISECONDS } else { KEPT_OVERRIDE_MILLISECONDS });

@@ -137,7 +137,8 @@ impl Decider<'_, '_> {
     fn mark_loss(&mut self, address: &[u8], publication: Publication) {
         let Publication { instance, registered_milliseconds, .. } = publication;
         let last = Publication { instance, registered_milliseconds, ..Publication::default() };
-        self.mark_address(address, Some(last).filter(|_| !self.is_listed(address)), false);
+        let lost = if self.is_listed(address) { None } else { Some(last) };
+        self.mark_address(address, lost, false);
     }
 
     /// Whether readers see an address, apart from Eureka's instances.

@@ -166,7 +166,10 @@ impl Balancer {
     fn follow_log(&mut self, tables: Tables<'_>, offset: i64) -> bool {
         for batch in tables.log_from(offset) {
             let Ok(batch) = decode_batch(&mut &*batch.bytes) else { return false };
-            for record in batch.records.iter().filter(|_| !batch.is_control) {
+            if batch.is_control {
+                continue;
+            }
+            for record in &batch.records {
                 match Record::decode(&record.value).map(|(record, _)| record) {
                     Ok(Record::Partition(new)) => _ = self.outdated.insert((new.topic_id, new.partition_id)),
                     Ok(Record::PartitionChange(new)) => _ = self.outdated.insert((new.topic_id, new.partition_id)),
@@ -261,9 +264,9 @@ impl Balancer {
     }
 
     fn notes(&self, obstacle: Option<&str>) -> Vec<String> {
-        let balance = obstacle.filter(|_| self.model.balances());
-        let drain = obstacle.filter(|_| self.is_draining() && balance.is_none());
-        let healing = self.model.healing_obstacle().filter(|_| self.model.balance.settings.heal);
+        let balance = if self.model.balances() { obstacle } else { None };
+        let drain = if balance.is_none() && self.is_draining() { obstacle } else { None };
+        let healing = if self.model.balance.settings.heal { self.model.healing_obstacle() } else { None };
         let refusal = self.holds.values().next();
         let notes = [
             drain.map(|obstacle| format!("The drain may have to wait, because {obstacle}.")),

@@ -137,11 +137,11 @@ impl Login {
     fn read(mechanism: &str, file: &Path) -> Result<Login, String> {
         let mut users = settings::users::passwords(USER_KEY, file).map_err(|error| error.to_string())?;
         let count: usize = users.values().map(Vec::len).sum();
-        let Some((user, password)) =
-            users.pop_first().filter(|_| count == 1).map(|(user, passwords)| (user, passwords.concat()))
-        else {
+        let only = if count == 1 { users.pop_first() } else { None };
+        let Some((user, passwords)) = only else {
             return Err(format!("{USER_KEY} has {count} users: {} needs one line `user:password`", file.display()));
         };
+        let password = passwords.concat();
         let mechanism = MECHANISMS.into_iter().find(|(name, _)| *name == mechanism);
         Ok(Login { mechanism: mechanism.expect("the key takes only known mechanisms"), user, password })
     }

@@ -84,9 +84,11 @@ impl Explainer {
                 "No replica moves while the size is unknown: the last answers to DescribeLogDirs lack the partition. \
                  Wait for the next answer, or use kafka-reassign-partitions."
             }
-        } else {
-            let obstacle = self.model.healing_obstacle().filter(|_| needs_healing)?;
+        } else if needs_healing {
+            let obstacle = self.model.healing_obstacle()?;
             return Some(format!("Healing waits, because {obstacle}."));
+        } else {
+            return None;
         };
         Some(sentence.to_owned())
     }

@@ -186,7 +186,10 @@ impl Model {
             let is_closed =
                 broker.is_absent() || self.balance.is_draining(id) || sizes.is_outdated(id, self.now_milliseconds);
             let room = sizes.disk(id, mark).and_then(|disk| u64::try_from(room_below(disk, mark)).ok());
-            if let Some(room) = room.filter(|_| !has_replica && !is_closed) {
+            if let Some(room) = room
+                && !has_replica
+                && !is_closed
+            {
                 let best = rooms.entry(broker.record.as_ref().and_then(|record| record.rack.as_deref())).or_default();
                 *best = room.max(*best);
             }

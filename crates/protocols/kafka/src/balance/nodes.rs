@@ -23,7 +23,10 @@ const CORDONED: &str = "all its log directories are cordoned";
 /// The brokers without a rack, if others have one.
 pub(crate) fn brokers_without_rack<'b>(brokers: impl Iterator<Item = &'b RegisterBrokerRecord>) -> BTreeSet<i32> {
     let (without, with): (Vec<_>, Vec<_>) = brokers.partition(|broker| rack_of(broker).is_empty());
-    without.iter().filter(|_| !with.is_empty()).map(|broker| broker.broker_id).collect()
+    if with.is_empty() {
+        return BTreeSet::new();
+    }
+    without.iter().map(|broker| broker.broker_id).collect()
 }
 
 /// Those of them that take no replica: all, if they are a minority. Otherwise they count as one rack, or the others would get every repair.

@@ -120,7 +120,8 @@ fn describe(tables: Tables<'_>, observed: &Observed, broker: i32, drains: bool) 
         return preview;
     }
 
-    let request = PlanRequest { remove: drains.then_some(broker).into_iter().collect(), ..PlanRequest::default() };
+    let remove = if drains { vec![broker] } else { Vec::new() };
+    let request = PlanRequest { remove, ..PlanRequest::default() };
     let plan = match dry_run::plan_for(tables, observed, balance, &request) {
         Ok(plan) => plan,
         Err(reason) => return Preview { refusal: Some(Sentence::name(&reason)), ..preview },

@@ -98,8 +98,10 @@ pub(super) fn cluster_row(tables: Tables<'_>) -> Row {
 
 /// The settings that were made for a topic, one `name=value` on each line. `None` if the caller may not describe them.
 pub(super) fn settings_text(tables: Tables<'_>, rights: &Rights<'_>, topic: &str) -> Option<Vec<u8>> {
-    let settings =
-        rights.allow_on_topic(Operation::DescribeConfigs, topic).then(|| tables.settings(TOPIC_RESOURCE, topic))?;
+    if !rights.allow_on_topic(Operation::DescribeConfigs, topic) {
+        return None;
+    }
+    let settings = tables.settings(TOPIC_RESOURCE, topic);
     Some(settings.iter().flat_map(|(name, value)| format!("{name}={value}\n").into_bytes()).collect())
 }
 

@@ -45,7 +45,10 @@ pub(crate) fn of_cluster(tables: Tables<'_>, rights: &Rights<'_>, observed: &Obs
 
 /// The grid of a topic that the caller may describe. `None` if it may not see the brokers.
 pub(crate) fn of_topic(tables: Tables<'_>, rights: &Rights<'_>, name: &str, observed: &Observed) -> Option<Grid> {
-    let id = tables.topic_id(name).filter(|_| rights.allow_on_cluster(Operation::Describe))?;
+    let id = tables.topic_id(name)?;
+    if !rights.allow_on_cluster(Operation::Describe) {
+        return None;
+    }
     Some(grid(tables, [(name.to_owned(), id)], observed))
 }
 
@@ -73,8 +76,11 @@ fn grid(tables: Tables<'_>, topics: impl IntoIterator<Item = (String, Uuid)>, ob
     // A healthy cluster needs none.
     let mut explainer = None;
     choice.into_grid(WORDS, rows, |(topic, partition)| {
-        let explain = || explainer.get_or_insert_with(|| Explainer::new(tables, observed)).reason(&topic, &partition);
-        let reason = cluster.waits(&partition).then(explain).flatten();
+        let reason = if cluster.waits(&partition) {
+            explainer.get_or_insert_with(|| Explainer::new(tables, observed)).reason(&topic, &partition)
+        } else {
+            None
+        };
         GridShard { reason, ..cluster.describe(topic, &partition) }
     })
 }

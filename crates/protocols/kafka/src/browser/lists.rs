@@ -106,7 +106,7 @@ impl Lister<'_, '_> {
         let prefix = self.scan.prefix().to_vec();
         let is_searched = self.query.needs_values();
         self.each_topic(&prefix, |lister, name, id| {
-            let (settings, work) = Work::of(|| is_searched.then(|| settings_text(tables, rights, name)).flatten());
+            let (settings, work) = Work::of(|| if is_searched { settings_text(tables, rights, name) } else { None });
             let describe = |_| topic_row(tables, name, id);
             lister.scan.offer_at(name.as_bytes(), name.as_bytes(), &settings.unwrap_or_default(), describe)?;
             lister.charge(work);

@@ -88,7 +88,7 @@ impl Browser for KafkaBrowser {
             PLACEMENT => Some(grid::of_cluster(tables, &rights, &observed())),
             _ => None,
         };
-        let offer = (collection == BROKERS && caller.is_operator).then(|| tasks::offer(tables, name)).flatten();
+        let offer = if collection == BROKERS && caller.is_operator { tasks::offer(tables, name) } else { None };
         Ok(Entry { grid, tasks: offer.into_iter().collect(), ..entry })
     }
 

@@ -134,8 +134,10 @@ impl Contacts {
     }
 
     fn get(&self, tables: Tables<'_>, broker: i32) -> Option<&Contact> {
-        let is_current = tables.quorum()?.epoch == self.epoch;
-        self.brokers.get(&broker).filter(|_| is_current)
+        if tables.quorum()?.epoch != self.epoch {
+            return None;
+        }
+        self.brokers.get(&broker)
     }
 
     fn entry(&mut self, tables: Tables<'_>, broker: i32) -> Option<&mut Contact> {

@@ -69,7 +69,9 @@ pub(crate) async fn check_replicas(shared: &Arc<Shared>) {
                 Ok(Err(error)) => (Answer::Failed, Some(format!("{error:#}"))),
                 Err(_) => (Answer::TimedOut, Some("ListOffsets timed out".to_owned())),
             };
-            if let Some(error) = error.filter(|_| !check.has_failed(broker)) {
+            if let Some(error) = error
+                && !check.has_failed(broker)
+            {
                 info!(broker, "cannot check the replicas of a Kafka broker: {error}");
             }
             answers.insert(broker, answer);

@@ -33,7 +33,9 @@ pub(super) fn check(
     let is_leader = newest.has_led() || newest.leader.is_none() && proven == *voters;
     let is_proven = proven.difference(&retired).count() > voters.len() / 2 || is_leader && newest.cut.is_none();
 
-    if let Some(id) = retired.first().filter(|_| !is_proven) {
+    if let Some(id) = retired.first()
+        && !is_proven
+    {
         let sign = newest.cut.clone();
         let sign = sign.unwrap_or_else(|| format!("{} is not the folder of the active controller", newest.folder));
         let doubt = format!(

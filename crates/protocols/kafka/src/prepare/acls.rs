@@ -102,7 +102,8 @@ impl Decision<'_, '_> {
         let acls = &self.cluster.acls;
         let kind = filter.resource_type_filter;
         let principal = filter.principal_filter.as_deref();
-        match (filter.resource_name_filter.as_deref().filter(|_| kind != ANY), filter.pattern_type_filter) {
+        let name = if kind == ANY { None } else { filter.resource_name_filter.as_deref() };
+        match (name, filter.pattern_type_filter) {
             (None, _) => acls.all().iter().any(collect),
             (Some(name), MATCHING) => acls.any_covering((kind, name), None, collect),
             (Some(name), ANY) => [LITERAL, PREFIXED]
@@ -117,9 +118,11 @@ impl Decision<'_, '_> {
 impl Decision<'_, '_> {
     /// Entries that nobody applies would be a false comfort. And without the key, deleting the last entry would end all checks.
     fn check_authorizer(&self) -> Result<(), ApiError> {
+        if self.cluster.rules.authorization == Some(true) {
+            return Ok(());
+        }
         let message = "No Authorizer is configured: set kafka.authorization = true";
-        let refusal = || ApiError::new(ResponseError::SecurityDisabled, message);
-        (self.cluster.rules.authorization == Some(true)).then_some(()).ok_or_else(refusal)
+        Err(ApiError::new(ResponseError::SecurityDisabled, message))
     }
 }
 

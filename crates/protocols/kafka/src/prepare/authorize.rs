@@ -69,7 +69,7 @@ pub(crate) fn address_range(host: &str) -> Option<Network> {
     // Kafka reads decimal digits here, also after leading zeros.
     let number = |text: &str, digits: usize| {
         let is_plain = text.len() <= digits && text.bytes().all(|byte| byte.is_ascii_digit());
-        text.parse::<u8>().ok().filter(|_| is_plain)
+        if is_plain { text.parse::<u8>().ok() } else { None }
     };
     let octets: Vec<u8> = address.split('.').map(|octet| number(octet, 3)).collect::<Option<_>>()?;
     let address = IpAddr::from(<[u8; 4]>::try_from(octets).ok()?);

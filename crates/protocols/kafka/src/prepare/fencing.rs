@@ -29,7 +29,10 @@ impl Decision<'_, '_> {
     /// Writes the record also for a broker that is fenced, as Kafka does for one that stops.
     pub(super) fn write_fence(&mut self, broker: i32, cause: Option<FenceCause>) -> Result<(), ApiError> {
         let &RegisterBrokerRecord { broker_epoch, fenced, .. } = &self.cluster.brokers()[&broker];
-        if let Some(cause) = cause.filter(|_| !fenced && !self.cluster.tables.is_being_fenced(broker)) {
+        if let Some(cause) = cause
+            && !fenced
+            && !self.cluster.tables.is_being_fenced(broker)
+        {
             self.note_event(broker, broker_epoch, BrokerChange::Fenced(cause));
         }
         self.leave_partitions(broker)?;

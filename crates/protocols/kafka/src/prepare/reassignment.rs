@@ -124,12 +124,14 @@ impl Decision<'_, '_> {
         change.replicas.retain(|broker| !adding.contains(broker));
         change.isr.retain(|broker| !adding.contains(broker));
         if change.isr.is_empty() {
-            let first = change.replicas.first().copied();
-            let first = first.filter(|_| self.cluster.topic_rules(partition.topic_id).unclean_elections);
-            change.isr.push(first.ok_or_else(|| {
-                let message = "Unable to revert the assignment because it would require an unclean leader election.";
-                ApiError::new(ResponseError::InvalidReplicaAssignment, message)
-            })?);
+            match change.replicas.first().copied() {
+                Some(first) if self.cluster.topic_rules(partition.topic_id).unclean_elections => change.isr.push(first),
+                _ => {
+                    let message =
+                        "Unable to revert the assignment because it would require an unclean leader election.";
+                    return Err(ApiError::new(ResponseError::InvalidReplicaAssignment, message));
+                }
+            }
         }
         Ok(change.build())
     }

@@ -193,10 +193,11 @@ async fn fence(shared: &Shared, broker: i32, evidence: &Evidence) {
     }
 
     let known = Tables(&shared.member.view()).broker(broker).filter(|known| !known.fenced);
+    let Some(epoch) = known.map(|known| known.broker_epoch) else { return };
     // In this order: a new process is unfenced only by a heartbeat, and then it has a connection.
-    let Some(epoch) = known.map(|known| known.broker_epoch).filter(|_| !shared.detector.is_connected(&broker)) else {
+    if shared.detector.is_connected(&broker) {
         return;
-    };
+    }
 
     shared.fence_causes.note(broker, epoch, Cause::Gone);
     let fenced = shared.submit(&Command::Fence { broker, epoch, evidence: evidence.to_string() }).await;

@@ -222,13 +222,16 @@ fn note(shared: &Shared, request: &FetchRequest, partition: &FetchPartition, quo
 
     let mut observers = shared.observers();
     let before = observers.get(&broker);
-    let last_caught_up =
-        before.and_then(|before| before.last_caught_up).filter(|_| partition.fetch_offset < quorum.end_offset);
+    let last_caught_up = if partition.fetch_offset >= quorum.end_offset {
+        Some(now)
+    } else {
+        before.and_then(|before| before.last_caught_up)
+    };
     let observer = Observer {
         directory: partition.replica_directory_id,
         end_offset: partition.fetch_offset,
         last_fetch: now,
-        last_caught_up: last_caught_up.or_else(|| (partition.fetch_offset >= quorum.end_offset).then_some(now)),
+        last_caught_up,
         applied_offset: before.and_then(|before| before.applied_offset),
     };
     observers.insert(broker, observer);

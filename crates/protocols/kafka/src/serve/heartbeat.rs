@@ -29,7 +29,7 @@ pub(super) async fn heartbeat(
 
     // The leader refuses a principal without the right, and reports that for the log.
     let known =
-        (is_allowed && shared.is_active()).then(|| heartbeat_answer(Tables(&shared.member.view()), request)).flatten();
+        if is_allowed && shared.is_active() { heartbeat_answer(Tables(&shared.member.view()), request) } else { None };
     if let Some(answer) = known {
         return encode(&answer, frame.version).ok_or(ResponseError::UnsupportedVersion);
     }

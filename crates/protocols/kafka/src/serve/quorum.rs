@@ -85,8 +85,9 @@ pub(super) fn describe_quorum(
     version: i16,
 ) -> DescribeQuorumResponse {
     let failed = |error: ResponseError| DescribeQuorumResponse::default().with_error_code(error.code());
-    let Some(quorum) = shared.quorum().filter(|_| shared.is_active()) else {
-        return failed(ResponseError::NotController);
+    let quorum = match shared.quorum() {
+        Some(quorum) if shared.is_active() => quorum,
+        _ => return failed(ResponseError::NotController),
     };
 
     let topics = request.topics.iter().map(|topic| {

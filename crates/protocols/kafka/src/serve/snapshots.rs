@@ -99,14 +99,14 @@ pub(super) fn fetch_snapshot(shared: &Shared, request: &FetchSnapshotRequest, ve
     let answer = answer.with_index(asked.partition).with_current_leader(current);
     let topic = TopicSnapshot::default().with_name(topic.name.clone()).with_partitions(vec![answer]);
     let response = FetchSnapshotResponse::default().with_topics(vec![topic]);
-    match leader.and_then(endpoint).filter(|_| version >= 1) {
-        Some(leader) => response.with_node_endpoints(vec![
+    match leader.and_then(endpoint) {
+        Some(leader) if version >= 1 => response.with_node_endpoints(vec![
             NodeEndpoint::default()
                 .with_node_id(leader.node_id)
                 .with_host(leader.host)
                 .with_port(u16::try_from(leader.port).expect("made from a port")),
         ]),
-        None => response,
+        _ => response,
     }
 }
 

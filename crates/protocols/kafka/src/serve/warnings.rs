@@ -14,8 +14,8 @@ pub(super) fn log_for_epoch(shared: &Shared) {
     let view = shared.member.view();
     let rules = &shared.settings.rules;
     let tables = Tables(&view);
-    match rules.authorization.filter(|_| tables.has_access_entries()) {
-        Some(false) => warn!(
+    match rules.authorization {
+        Some(false) if tables.has_access_entries() => warn!(
             "the Kafka cluster has ACLs, but kafka.authorization = false: any client of a broker can delete topics and set SCRAM passwords"
         ),
         None if tables.has_access_entries() => warn!(

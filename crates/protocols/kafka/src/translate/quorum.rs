@@ -154,7 +154,7 @@ fn cluster_id(
 ) -> Result<(), String> {
     let identity = directory.map(Identity::of).transpose()?.unwrap_or_default();
     // The file may be translated on the machine of another node, which is of the same cluster at best.
-    let found = identity.cluster_id.filter(|_| identity.node_id.is_none_or(|id| id == node));
+    let found = if identity.node_id.is_none_or(|id| id == node) { identity.cluster_id } else { None };
     match (&arguments.cluster_id, &found) {
         (Some(stated), Some(found)) if stated != found => {
             return Err(format!("--cluster-id is {stated}, but meta.properties of this node has {found}"));

@@ -84,8 +84,8 @@ fn lines(jaas: &str) -> Result<String, String> {
 
     let mut text = String::new();
     for (name, password) in users {
-        match (written(name).filter(|_| !name.contains(':')), written(password)) {
-            (Some(name), Some(password)) => text.extend([&*name, ":", &*password, "\n"]),
+        match (written(name), written(password)) {
+            (Some(name), Some(password)) if !name.contains(':') => text.extend([&*name, ":", &*password, "\n"]),
             _ => {
                 return Err(format!(
                     "the name or password of {name:?} is empty, or has signs that the file cannot hold"

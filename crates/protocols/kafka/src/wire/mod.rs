@@ -63,9 +63,9 @@ impl Frame {
 
         let Some(api) = Api::find(key, version) else {
             let correlation_id = bytes.get(4..8).map(|mut id| id.get_i32());
-            return Err(match correlation_id.filter(|_| key == ApiKey::ApiVersions as i16) {
-                Some(correlation_id) => FrameError::TooNew { correlation_id },
-                None => FrameError::Unsupported { key, version },
+            return Err(match correlation_id {
+                Some(correlation_id) if key == ApiKey::ApiVersions as i16 => FrameError::TooNew { correlation_id },
+                _ => FrameError::Unsupported { key, version },
             });
         };
 

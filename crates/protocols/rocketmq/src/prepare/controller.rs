@@ -371,9 +371,9 @@ pub(super) fn elect(transaction: &mut Transaction<'_>, elect: &ElectMaster) -> R
 
     // A replica may ask before a member has noticed that the master's lease ended.
     let silent = set.master.filter(|master| replica_lease(transaction.state(), name, *master).is_none());
-    let cause = match silent.filter(|_| id.is_some()) {
-        Some(master) => format!("the heartbeats of master {master} ended, and {cause}"),
-        None => cause.clone(),
+    let cause = match silent {
+        Some(master) if id.is_some() => format!("the heartbeats of master {master} ended, and {cause}"),
+        _ => cause.clone(),
     };
 
     match (choose(transaction, name, set, requester, (candidates, objections), &cause), id) {
@@ -407,7 +407,9 @@ fn note_election_request(
     if let Some(heard) = candidates.iter().find(|heard| heard.id == id && set.replicas[&id].is_new) {
         note_position(set, heard, candidates);
     }
-    if let Some(replica) = set.replicas.get_mut(&id).filter(|_| set.takeover.is_some()) {
+    if let Some(replica) = set.replicas.get_mut(&id)
+        && set.takeover.is_some()
+    {
         replica.reported.get_or_insert_default().has_asked = true;
     }
     if *set != before {
@@ -478,7 +480,9 @@ pub(super) fn clean(transaction: &mut Transaction<'_>, clean: &CleanMetadata) ->
 
     let ids: Vec<u64> = if ids.is_empty() { set.replicas.keys().copied().collect() } else { ids.clone() };
     let living = ids.iter().find(|id| replica_lease(transaction.state(), name, **id).is_some());
-    if let Some(id) = living.filter(|_| !with_living) {
+    if let Some(id) = living
+        && !with_living
+    {
         return refused(format!("Broker [{name},  {id}] is still alive, clean up failure"));
     }
 

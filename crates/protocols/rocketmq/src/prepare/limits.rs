@@ -141,7 +141,10 @@ impl Limits {
         let rows = rows_of(state, set) as u64;
         let is_new = former_rows(state, set).is_none();
         let first = state.prefix(CHANGES, &key(FORMER, &[])).next().map(|(key, _)| key.to_vec());
-        if let Some(first) = first.filter(|_| is_new && state.len(CHANGES) > self.brokers) {
+        if let Some(first) = first
+            && is_new
+            && state.len(CHANGES) > self.brokers
+        {
             transaction.delete(CHANGES, &first);
         }
         transaction.put(CHANGES, &key(FORMER, set.as_bytes()), &rows.to_be_bytes(), LeaseId::NONE);

@@ -168,7 +168,9 @@ pub(super) fn note_position(set: &mut ReplicaSet, heard: &Candidate, candidates:
 /// A broker without an ID takes the place of the replica that had its address: its file `brokerIdentity` was deleted.
 pub(super) fn forget_former_id(state: &State, name: &str, set: &mut ReplicaSet, address: &str) {
     let is_former = |id: &u64| set.replicas[id].address == address && replica_lease(state, name, *id).is_none();
-    if let Some(former) = set.replicas.keys().copied().find(is_former).filter(|_| set.takeover.is_some()) {
+    if let Some(former) = set.replicas.keys().copied().find(is_former)
+        && set.takeover.is_some()
+    {
         set.replicas.remove(&former);
     }
 }

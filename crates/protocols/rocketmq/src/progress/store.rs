@@ -49,8 +49,8 @@ impl StoreHealth {
         self.answered_at = Some(now);
         let end = number(&figures.commit_log_max_offset);
         let waiting = least_bytes(&figures.remain_how_many_data_to_flush);
-        let ends = self.unflushed.into_iter().chain([(end, now)]);
-        self.unflushed = ends.filter(|_| waiting > 0.0).find(|(earlier, _)| waiting > end - earlier);
+        let mut ends = self.unflushed.into_iter().chain([(end, now)]);
+        self.unflushed = if waiting > 0.0 { ends.find(|(earlier, _)| waiting > end - earlier) } else { None };
         if number(&figures.commit_log_disk_ratio).max(number(&figures.consume_queue_disk_ratio)) > DISK_RATIO_MAX {
             return Some(Fault::FullDisk);
         }

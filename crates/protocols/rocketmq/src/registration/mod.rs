@@ -229,7 +229,9 @@ impl Checked {
 
         let mut rows = state.prefix(TOPICS, &tables::key(&empty.set, &[]));
         for is_kept in &self.is_kept {
-            if let Some((key, _)) = rows.next().filter(|_| !is_kept) {
+            if let Some((key, _)) = rows.next()
+                && !is_kept
+            {
                 let name = tables::text(tables::parts(key).1);
                 make_room(&mut part, name.len());
                 part.deleted.push(name.to_owned());

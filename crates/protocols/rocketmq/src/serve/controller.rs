@@ -194,7 +194,9 @@ fn next_id(shared: &Arc<Shared>, view: &View, frame: &Frame) -> Result<Reply, Re
 
 /// Logs a refusal that keeps a broker from starting.
 fn logged(shared: &Shared, broker: &str, answer: Response) -> Response {
-    if let Some(remark) = answer.remark.as_ref().filter(|_| shared.heartbeats.should_log_refusal(broker)) {
+    if let Some(remark) = &answer.remark
+        && shared.heartbeats.should_log_refusal(broker)
+    {
         warn!(code = answer.code, "refuses RocketMQ broker {broker}: {remark}");
     }
     answer

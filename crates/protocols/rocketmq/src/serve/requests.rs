@@ -60,7 +60,9 @@ pub(super) fn reply(client: &Arc<Client>, frame: Frame, brokers: &mut ConnectedB
         shared.counters.routes.fetch_add(1, Ordering::Relaxed);
         return route(client, &frame);
     }
-    if let Some(address) = frame.field("brokerAddr").filter(|_| is_heartbeat(frame.code)) {
+    if let Some(address) = frame.field("brokerAddr")
+        && is_heartbeat(frame.code)
+    {
         shared.liveness.note(brokers, address);
         if is_name(address) && client.meter.details::<Arc<str>>().is_none() {
             client.meter.set_details(Arc::<str>::from(address));

@@ -68,10 +68,10 @@ pub(super) fn translate(settings: &SourceSettings, document: &mut Document<'_>) 
     }
 
     let authorities = clients(settings, demand, document);
-    match authorities.filter(|_| demand == "require") {
+    match authorities {
         _ if mode != "enforcing" || document.members.len() < 2 => {}
         // The port between members would otherwise let in what the clients' port keeps out.
-        Some(authorities) => {
+        Some(authorities) if demand == "require" => {
             document.put("peers.tls_certificate", certificate);
             document.put("peers.tls_key", key);
             document.put("peers.tls_authorities", authorities);
@@ -79,7 +79,7 @@ pub(super) fn translate(settings: &SourceSettings, document: &mut Document<'_>) 
                 "peers.tls_*: members use the same certificates for each other. docs/security.md says what these must contain".to_owned(),
             );
         }
-        None => document.remarks.push(format!(
+        _ => document.remarks.push(format!(
             "{MODE}=enforcing does not cover members.peer: set peers.tls_certificate, peers.tls_key and peers.tls_authorities"
         )),
     }

@@ -227,7 +227,10 @@ fn decode_binary(mut header: Bytes, body: Bytes) -> Option<Frame> {
     let remark = header.try_get_u32().ok()? as usize;
     text(&mut header, remark)?;
     let length = header.try_get_u32().ok()? as usize;
-    let mut pairs = (length <= header.len()).then(|| header.split_to(length))?;
+    if length > header.len() {
+        return None;
+    }
+    let mut pairs = header.split_to(length);
     let mut fields = BTreeMap::new();
     for _ in 0..FIELDS_MAX {
         if pairs.is_empty() {
@@ -242,7 +245,10 @@ fn decode_binary(mut header: Bytes, body: Bytes) -> Option<Frame> {
 }
 
 fn text(bytes: &mut Bytes, length: usize) -> Option<String> {
-    let text = (length <= bytes.len()).then(|| bytes.split_to(length))?;
+    if length > bytes.len() {
+        return None;
+    }
+    let text = bytes.split_to(length);
     String::from_utf8(text.into()).ok()
 }
 

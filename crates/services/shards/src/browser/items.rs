@@ -104,7 +104,10 @@ fn shard_row(row: Row, shard: &Shard) -> Row {
 
 /// A group without its grid. Its value is its spec.
 pub(super) fn group(state: &State, name: &str) -> Option<Entry> {
-    let value = store::exists(state, name).then(|| spec(state, name))??;
+    if !store::exists(state, name) {
+        return None;
+    }
+    let value = spec(state, name)?;
     let accepted_revision = store::get(state, name, Key::Accepted).map_or(0, state::Row::modified);
     let extension = store::get(state, name, Key::Extension).map(|row| (row.value(), row.modified()));
     let value = crate::extension::join((value, accepted_revision), extension);
@@ -128,9 +131,10 @@ pub(super) fn shard(state: &State, group: &str, name: &str) -> Option<Entry> {
         let accepted = store::get(state, group, Key::Accepted);
         accepted.is_some_and(|row| Spec::parse(row.value()).is_ok_and(|spec| spec.has_shard(name)))
     };
-    let shard = match store::get(state, group, Key::Shard(name)).filter(|_| store::exists(state, group)) {
-        Some(stored) => decode(stored.value()).unwrap_or_default(),
-        None => is_wanted().then(Shard::default)?,
+    let shard = match store::get(state, group, Key::Shard(name)) {
+        Some(stored) if store::exists(state, group) => decode(stored.value()).unwrap_or_default(),
+        _ if is_wanted() => Shard::default(),
+        _ => return None,
     };
     let subject = format!("{group}/{name}");
     let owner = group_row(group, &store::status(state, group).unwrap_or_default()).link(GROUPS, group);

@@ -312,7 +312,10 @@ impl Command {
 
         if is_dry_run {
             let group = remote.load(name, stored.revision).await?;
-            let note = dropped.filter(|_| !self.json).map(|note| note + "\n").unwrap_or_default();
+            let note = match dropped {
+                Some(note) if !self.json => note + "\n",
+                _ => String::new(),
+            };
             return Ok(note + self.plan(&group, &WhatIf { spec: Some(spec), ..WhatIf::default() })?.as_str());
         }
 

@@ -150,7 +150,7 @@ impl<'a> Remote<'a> {
                     has_lease,
                 });
             }
-            start = page.kvs.last().filter(|_| page.more).map(|last| [&last.key[..], b"\0"].concat());
+            start = if page.more { page.kvs.last().map(|last| [&last.key[..], b"\0"].concat()) } else { None };
         }
 
         group.advance(revision, unix_milliseconds());

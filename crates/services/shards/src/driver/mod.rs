@@ -212,7 +212,9 @@ impl Groups {
         lock(&self.term.stalls).has_unserved = false;
         // Accepted groups get their tasks and their room before a new spec can take them.
         for name in store::group_names(&view) {
-            if let Some(accepted) = store::get(&view, &name, Key::Accepted).filter(|_| !self.names.contains(&name)) {
+            if let Some(accepted) = store::get(&view, &name, Key::Accepted)
+                && !self.names.contains(&name)
+            {
                 self.start(&view, &name);
                 if self.names.contains(&name) && self.term.reserve(&name, accepted.value()).is_ok() {
                     let workers = store::status(&view, &name).map_or(0, |status| status.counts.workers);

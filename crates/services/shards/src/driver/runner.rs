@@ -204,7 +204,10 @@ impl Followed {
         let mut newest = None;
         let mut room = Ok(());
         watch.read(TURN_KEYS, |change| {
-            if let Some(row) = change.after.as_ref().filter(|_| room.is_ok() && *change.key == *accepted.as_bytes()) {
+            if let Some(row) = change.after.as_ref()
+                && room.is_ok()
+                && *change.key == *accepted.as_bytes()
+            {
                 room = term.reserve(&name, row.value());
             }
             if room.is_ok() {

@@ -187,7 +187,8 @@ impl Group {
 
     fn stored_silence(&self, worker: &str) -> Option<&String> {
         let status = self.status()?;
-        status.silent.get(worker).filter(|_| (1..=status.revision).contains(&self.workers.create_revision(worker)))
+        let reason = status.silent.get(worker)?;
+        (1..=status.revision).contains(&self.workers.create_revision(worker)).then_some(reason)
     }
 
     pub(super) fn is_silent(&self, worker: &str) -> bool {
@@ -215,7 +216,8 @@ impl Group {
 
     /// The clock of a shard with this draft.
     pub(super) fn clock(&self, id: ShardId, draft: Option<&Draft<'_>>) -> Clock {
-        let Some((draft, spec)) = draft.zip(self.spec()).filter(|_| self.writer.is_leading) else {
+        let spec = if self.writer.is_leading { self.spec() } else { None };
+        let Some((draft, spec)) = draft.zip(spec) else {
             let next_milliseconds = draft.and_then(Draft::next_failure_time);
             return Clock { debts: Vec::new(), next_milliseconds };
         };
@@ -310,7 +312,10 @@ impl Gathering {
 
     /// The end of the wait, while the group waits.
     pub(super) fn deadline(&self) -> Option<u64> {
-        let [first, last] = self.arrivals_milliseconds.filter(|_| !self.is_over)?;
+        if self.is_over {
+            return None;
+        }
+        let [first, last] = self.arrivals_milliseconds?;
         Some(last.saturating_add(GATHERING_MILLISECONDS[0]).min(first.saturating_add(GATHERING_MILLISECONDS[1])))
     }
 }

@@ -193,7 +193,9 @@ impl<'a> Draft<'a> {
 
     fn check_primary(&mut self) {
         let Some(primary) = self.shard.primary.clone() else { return };
-        if let Some(failure) = self.shard.failures.get(&primary).filter(|_| self.has_failed_as_primary(&primary)) {
+        if let Some(failure) = self.shard.failures.get(&primary)
+            && self.has_failed_as_primary(&primary)
+        {
             self.shard.cause = format!("{primary} is no longer primary: it has failed: {}", failure.reason);
             return self.set_primary(None);
         }
@@ -457,7 +459,11 @@ impl<'a> Draft<'a> {
 fn rebuild(entry: &Entry) -> Option<(Shard, u64)> {
     let has_role = |holder: &Holder, role| holder.assigned().is_some_and(|assigned| assigned.role == role);
     let mut primaries = entry.assignees().filter(|holder| has_role(holder, Role::Primary));
-    let primary = primaries.next().filter(|_| primaries.next().is_none())?;
+    let primary = primaries.next()?;
+    if primaries.next().is_some() {
+        return None;
+    }
+
     let replicas = entry.assignees().filter(|holder| !has_role(holder, Role::Drop));
     let shard = Shard {
         epoch: primary.assigned()?.epoch,

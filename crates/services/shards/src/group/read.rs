@@ -241,12 +241,10 @@ impl Group {
         };
 
         // The planner counts a successor as the primary.
-        explanation.primary = stored.primary.clone().filter(|_| !draft.has_new_epoch());
+        explanation.primary = if draft.has_new_epoch() { None } else { stored.primary.clone() };
         explanation.epoch = Some(stored.epoch).filter(|&epoch| epoch > 0);
-        let summary = waits
-            .first()
-            .filter(|_| draft.shard.releasing.is_some() || (!draft.is_served() && draft.failed().next().is_some()))
-            .cloned();
+        let is_held_up = draft.shard.releasing.is_some() || (!draft.is_served() && draft.failed().next().is_some());
+        let summary = if is_held_up { waits.first().cloned() } else { None };
         // The next attempt may need no further worker.
         if draft.awaits_retry() && explanation.advises_new_node {
             explanation.advice = None;
@@ -288,7 +286,9 @@ impl Group {
         if !awaited.is_empty() {
             lines.push(format!("A report is awaited from {}.", awaited.join(", ")));
         }
-        if let Some(refusal) = draft.promotion_refusal().filter(|_| primary.is_none()) {
+        if let Some(refusal) = draft.promotion_refusal()
+            && primary.is_none()
+        {
             lines.push(format!("The spec's `promote` does not apply: {refusal}."));
         }
         lines

@@ -166,8 +166,10 @@ impl Group {
             entry.tally = tally;
             entry.holders.iter_mut().for_each(|holder| holder.is_filling &= !has(&filled, &holder.worker));
             // A list does not tell when a copy has ended. The status has an earlier leader's figure.
-            for worker in filled.iter().filter(|_| self.writer.is_leading) {
-                self.workers.note_copy(worker, bytes(entry).unwrap_or(0));
+            if self.writer.is_leading {
+                for worker in &filled {
+                    self.workers.note_copy(worker, bytes(entry).unwrap_or(0));
+                }
             }
         }
     }

@@ -306,7 +306,8 @@ impl Workers {
         if is_new {
             let since = status.and_then(|status| status.absent.get(name).copied());
             record.absent_since_milliseconds = Some(since.unwrap_or(now_milliseconds));
-            if let Some(value) = status.and_then(|status| status.last_seen.get(name)).filter(|_| !record.had_good_value)
+            if let Some(value) = status.and_then(|status| status.last_seen.get(name))
+                && !record.had_good_value
             {
                 record.value = Worker { data_id: std::mem::take(&mut record.value.data_id), ..value.clone() };
             }

@@ -171,18 +171,18 @@ impl Group {
 
     /// The time at which [`next_transaction`](Self::next_transaction) may have a write although no key has changed.
     pub fn next_deadline(&self, now_milliseconds: u64) -> Option<u64> {
+        if self.spec().is_none() {
+            return self.writer.status_deadline_milliseconds;
+        }
+
         let times = [
             self.planner.next_deadline(now_milliseconds),
             self.deadlines.next(),
             self.workers.next_stable(self.stable_milliseconds()),
             self.gathering.deadline(),
+            self.writer.status_deadline_milliseconds,
         ];
-        times
-            .into_iter()
-            .flatten()
-            .filter(|_| self.spec().is_some())
-            .chain(self.writer.status_deadline_milliseconds)
-            .min()
+        times.into_iter().flatten().min()
     }
 
     fn overdue_status(&mut self) -> Option<Transaction> {

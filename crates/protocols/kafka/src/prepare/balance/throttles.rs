@@ -49,14 +49,17 @@ pub(super) fn update(transaction: &mut Transaction<'_>, moves: &[Move]) -> Vec<C
     for ((resource_type, resource_name, name), Slot { wanted, row }) in slots(Tables(transaction.state()), moves) {
         let tables = Tables(transaction.state());
         let present = tables.setting(resource_type, &resource_name, &name);
-        let topic_id = tables.topic_id(&resource_name).filter(|_| resource_type == TOPIC).unwrap_or(Uuid::nil());
+        let topic_id = match tables.topic_id(&resource_name) {
+            Some(id) if resource_type == TOPIC => id,
+            _ => Uuid::nil(),
+        };
         let ours = row.as_ref().filter(|row| row.topic_id == topic_id).map_or("", |row| &row.value);
 
         let Merged { value, ours } = if resource_type == TOPIC {
             merge_list(present.as_deref(), ours, &wanted)
         } else {
             let has_default = tables.setting(BROKER, "", &name).is_some();
-            merge_rate(present.as_deref(), ours, wanted.first().filter(|_| !has_default))
+            merge_rate(present.as_deref(), ours, if has_default { None } else { wanted.first() })
         };
 
         let next = Throttle { resource_type, resource_name, name, topic_id, value: ours };

@@ -34,7 +34,10 @@ impl GroupLimits {
             }
         }
 
-        for (setting, values) in bounded().filter(|_| !limits.0.is_empty()) {
+        if limits.0.is_empty() {
+            return Ok(limits);
+        }
+        for (setting, values) in bounded() {
             if let Values::Whole(lowest, highest) = limits.apply(setting, values)
                 && lowest > highest
             {

@@ -455,11 +455,13 @@ fn check_settings(
         return Err(invalid(message));
     }
 
-    for kind in ["consumer", "share", "streams"].into_iter().filter(|_| resource.kind == GROUP) {
-        let heartbeat = format!("{kind}.heartbeat.interval.ms");
-        let session = format!("{kind}.session.timeout.ms");
-        if number(&session, 45_000) <= number(&heartbeat, 5_000) {
-            return Err(invalid(format!("{session} must be greater than {heartbeat}")));
+    if resource.kind == GROUP {
+        for kind in ["consumer", "share", "streams"] {
+            let heartbeat = format!("{kind}.heartbeat.interval.ms");
+            let session = format!("{kind}.session.timeout.ms");
+            if number(&session, 45_000) <= number(&heartbeat, 5_000) {
+                return Err(invalid(format!("{session} must be greater than {heartbeat}")));
+            }
         }
     }
     Ok(())

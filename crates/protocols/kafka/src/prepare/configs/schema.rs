@@ -178,7 +178,7 @@ pub(super) fn check(values: Values, value: &str) -> Result<(), String> {
     let within = |lowest: i64, highest: i64| {
         let number: i64 = value.parse().map_err(|_| "Not a whole number".to_owned())?;
         let is_valid = (lowest..=highest).contains(&number);
-        is_valid.then_some(()).ok_or_else(|| format!("Value must be between {lowest} and {highest}"))
+        if is_valid { Ok(()) } else { Err(format!("Value must be between {lowest} and {highest}")) }
     };
     match values {
         Values::Boolean if value.eq_ignore_ascii_case("true") || value.eq_ignore_ascii_case("false") => Ok(()),
@@ -201,7 +201,7 @@ pub(super) fn check(values: Values, value: &str) -> Result<(), String> {
         Values::OffsetReset => {
             let is_period = value.strip_prefix("by_duration:").is_some_and(is_period);
             let is_valid = is_period || matches!(value, "latest" | "earliest");
-            is_valid.then_some(()).ok_or_else(|| "Use latest, earliest or by_duration:PnDTnHnMn.nS".to_owned())
+            if is_valid { Ok(()) } else { Err("Use latest, earliest or by_duration:PnDTnHnMn.nS".to_owned()) }
         }
         Values::Patterns => parts(value).try_for_each(check_pattern),
         Values::List | Values::Set if parts(value).any(str::is_empty) => Err("Values must not be empty".to_owned()),
@@ -235,9 +235,10 @@ fn check_replicas(value: &str) -> Result<(), String> {
     let is_pair =
         |part: &str| part.split_once(':').is_some_and(|(partition, broker)| is_number(partition) && is_number(broker));
     let is_valid = value == "*" || parts(value).all(is_pair);
-    is_valid.then_some(()).ok_or_else(|| {
-        "Use the literal '*' or a list of replicas: [partitionId]:[brokerId],[partitionId]:[brokerId],...".to_owned()
-    })
+    if is_valid {
+        return Ok(());
+    }
+    Err("Use the literal '*' or a list of replicas: [partitionId]:[brokerId],[partitionId]:[brokerId],...".to_owned())
 }
 
 /// The items of a list. An empty text is an empty list.

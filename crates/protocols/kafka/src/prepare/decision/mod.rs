@@ -205,7 +205,7 @@ impl<'s, 't> Decision<'s, 't> {
         let is_whole = self.effects.records().len() <= RECORDS;
         let decided = decided.and_then(|answer| {
             let message = format!("The request changes too much at once: the limit is {RECORDS} records.");
-            is_whole.then_some(answer).ok_or_else(|| ApiError::new(ResponseError::PolicyViolation, message))
+            if is_whole { Ok(answer) } else { Err(ApiError::new(ResponseError::PolicyViolation, message)) }
         });
 
         let answer = decided.unwrap_or_else(|refusal| {

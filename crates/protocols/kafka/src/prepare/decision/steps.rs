@@ -124,7 +124,10 @@ impl Decision<'_, '_> {
 
     /// Writes the records so far, and tells whether the step is over. An atomic decision writes nothing before its end.
     pub(in crate::prepare) fn is_spent(&mut self) -> bool {
-        let Some(writer) = self.writer.as_mut().filter(|_| !self.is_atomic) else { return false };
+        if self.is_atomic {
+            return false;
+        }
+        let Some(writer) = self.writer.as_mut() else { return false };
         self.effects.flush_records(writer);
         writer.is_spent()
     }

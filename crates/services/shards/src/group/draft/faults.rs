@@ -95,8 +95,8 @@ impl<'a> Draft<'a> {
 
     /// A copy that is given up may still be running, so only its report or its drop ends the failure.
     fn pause(&self, worker: &str, failure: &Failure) -> Option<u64> {
-        pause_milliseconds(failure)
-            .filter(|_| failure.down && !(failure.timed_out && has(&self.shard.replicas, worker)))
+        let may_be_running = failure.timed_out && has(&self.shard.replicas, worker);
+        if failure.down && !may_be_running { pause_milliseconds(failure) } else { None }
     }
 
     /// A failed primary may soon work as a secondary. Its next hand-over still waits for the pause.
@@ -213,10 +213,13 @@ impl<'a> Draft<'a> {
     /// shard start empty.
     pub(super) fn follow_data_ids(&mut self) {
         let workers = self.facts.workers;
-        let is_stateful = self.facts.is_stateful;
         let Shard { primary, replicas, in_sync, data_ids, .. } = &mut self.shard;
         data_ids.retain(|worker, _| has(replicas, worker));
-        for (worker, id) in replicas.iter().filter(|_| is_stateful).filter_map(|it| Some((it, workers.data_id(it)?))) {
+        if !self.facts.is_stateful {
+            return;
+        }
+
+        for (worker, id) in replicas.iter().filter_map(|it| Some((it, workers.data_id(it)?))) {
             match data_ids.get(worker) {
                 Some(stored) if stored == id || (primary.is_none() && !in_sync.is_empty()) => continue,
                 Some(_) if primary.as_ref() != Some(worker) => in_sync.retain(|other| other != worker),

@@ -68,7 +68,9 @@ impl Draft<'_> {
         let mut transaction = Transaction { compares: self.compares(group, shard), ..Transaction::default() };
         if self.is_blank() && self.facts.entry.key.is_some() {
             transaction.deletes.push(Key::Shard(shard).path(group));
-        } else if let Some(stray) = self.strays().next().filter(|_| self.is_blank()) {
+        } else if let Some(stray) = self.strays().next()
+            && self.is_blank()
+        {
             // With this compare a commit always changes a key, so the watch brings its revision.
             let revision = mod_revision(stray.report.as_ref());
             transaction.compares.push(Compare::ModRevision { key: report(&stray.worker), revision });
@@ -105,7 +107,9 @@ impl Draft<'_> {
         // A write that keeps the primary and all replicas has no premise in the report: the next one reads it again.
         // Primaries report after each new assignment, so this compare would fail most batches of a busy group.
         let drops = self.before.replicas.iter().any(|worker| !has(&self.shard.replicas, worker));
-        if let Some(worker) = self.before.primary.as_deref().filter(|_| self.has_new_epoch() || drops) {
+        if let Some(worker) = self.before.primary.as_deref()
+            && (self.has_new_epoch() || drops)
+        {
             let revision = mod_revision(entry.holder(worker).and_then(|holder| holder.report.as_ref()));
             compares.push(Compare::ModRevision { key: Key::Report { worker, shard }.path(group), revision });
         }
