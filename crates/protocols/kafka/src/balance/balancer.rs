@@ -50,8 +50,8 @@ struct Hold {
 /// The result of a round, for the status.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Outlook {
-    /// The version of the orders and the end of the metadata log that the round has seen.
-    pub(super) seen: (u64, i64),
+    /// The state that the round has seen.
+    pub(super) seen: Position,
     /// Nothing is under way, planned or awaited.
     pub(super) is_settled: bool,
     /// Moves for balance wait.
@@ -73,9 +73,15 @@ pub(super) fn is_needed(tables: Tables<'_>) -> bool {
     (is_on && !balance.is_stopped) || tables.has_moves()
 }
 
-/// See [`Outlook::seen`].
-pub(super) fn position(tables: Tables<'_>) -> (u64, i64) {
-    (tables.balance().version, tables.quorum().map_or(0, |quorum| quorum.end_offset))
+/// The version of the orders, and the end of the metadata log.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Position {
+    version: u64,
+    end_offset: i64,
+}
+
+pub(super) fn position(tables: Tables<'_>) -> Position {
+    Position { version: tables.balance().version, end_offset: tables.quorum().map_or(0, |quorum| quorum.end_offset) }
 }
 
 impl Balancer {

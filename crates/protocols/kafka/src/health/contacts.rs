@@ -40,11 +40,18 @@ pub(crate) struct Contacts {
 struct Contact {
     last_fetch: Option<Instant>,
     last_heartbeat: Option<Instant>,
-    /// The metadata offset of its heartbeats while records wait for it, and the first such heartbeat.
-    waiting: Option<(i64, Instant)>,
+    /// Set while records wait for it.
+    waiting: Option<Standstill>,
     is_behind: bool,
     /// It has sent a heartbeat or a registration.
     has_reported: bool,
+}
+
+/// The metadata offset of a broker's heartbeats, and the first heartbeat with that offset.
+#[derive(Clone, Copy, Debug)]
+struct Standstill {
+    offset: i64,
+    since: Instant,
 }
 
 impl Contacts {
@@ -86,9 +93,9 @@ impl Contacts {
         let Some(contact) = self.entry(tables, broker) else { return };
         contact.has_reported = true;
         contact.last_heartbeat = Some(now);
-        let since = contact.waiting.filter(|(before, _)| *before == offset).map_or(now, |(_, since)| since);
+        let since = contact.waiting.filter(|before| before.offset == offset).map_or(now, |before| before.since);
         let has_work = tables.quorum().is_some_and(|quorum| offset < quorum.end_offset - 1);
-        contact.waiting = has_work.then_some((offset, since));
+        contact.waiting = has_work.then_some(Standstill { offset, since });
         contact.is_behind = has_work && now.duration_since(since) >= STANDSTILL;
     }
 

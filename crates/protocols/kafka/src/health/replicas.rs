@@ -46,9 +46,15 @@ pub(crate) struct Findings {
 pub(crate) struct ReplicaCheck {
     /// The key of the last partition that had its turn.
     cursor: Vec<u8>,
-    /// Followers behind their leaders: their offset, and the rounds in which they had it.
-    suspects: BTreeMap<(PartitionId, i32), (i64, u32)>,
+    /// Followers behind their leaders.
+    suspects: BTreeMap<(PartitionId, i32), Suspect>,
     brokers: BTreeMap<i32, Attempts>,
+}
+
+struct Suspect {
+    offset: i64,
+    /// The rounds in a row in which it had this offset.
+    rounds: u32,
 }
 
 #[derive(Default)]
@@ -71,7 +77,7 @@ impl ReplicaCheck {
         let last = partitions.get(PARTITIONS_PER_ROUND - 1);
         self.cursor = last.map_or_else(Vec::new, |last| partition_key(last.topic_id, last.partition_id).to_vec());
         // Under load most followers are a little behind. They must not displace one that stands still.
-        let suspects: BTreeSet<_> = self.suspects.iter().map(|(&(id, _), &(_, rounds))| (rounds, id)).collect();
+        let suspects: BTreeSet<_> = self.suspects.iter().map(|(&(id, _), suspect)| (suspect.rounds, id)).collect();
         let oldest = suspects.into_iter().rev().take(PARTITIONS_PER_ROUND);
         partitions.extend(oldest.filter_map(|(_, (topic, number))| tables.partition(topic, number)));
         partitions.retain(|partition| partition.isr.len() > 1);
@@ -108,9 +114,9 @@ impl ReplicaCheck {
 
             for &follower in &partition.isr {
                 let Some(offset) = offset_at(follower).filter(|&offset| offset < end) else { continue };
-                let unmoved = before.get(&(id, follower)).filter(|(last, _)| *last == offset);
-                let rounds = unmoved.map_or(1, |(_, rounds)| rounds.saturating_add(1));
-                self.suspects.insert((id, follower), (offset, rounds));
+                let unmoved = before.get(&(id, follower)).filter(|suspect| suspect.offset == offset);
+                let rounds = unmoved.map_or(1, |suspect| suspect.rounds.saturating_add(1));
+                self.suspects.insert((id, follower), Suspect { offset, rounds });
                 if rounds >= ROUNDS {
                     *counts.entry(follower).or_default() += 1;
                 }

@@ -38,6 +38,23 @@ pub(super) struct BrokerTransition {
     pub(super) coming: Option<i32>,
 }
 
+/// The next leader of a partition.
+struct Choice {
+    leader: i32,
+    /// Whether it may lack records.
+    is_unclean: bool,
+}
+
+impl Choice {
+    fn clean(leader: i32) -> Choice {
+        Choice { leader, is_unclean: false }
+    }
+
+    fn unclean(leader: i32) -> Choice {
+        Choice { leader, is_unclean: true }
+    }
+}
+
 /// A change in the making. The fields are what the partition shall be.
 pub(super) struct Change<'c> {
     cluster: &'c Cluster<'c>,
@@ -182,7 +199,7 @@ impl<'c> Change<'c> {
     }
 
     fn elect(&mut self, record: &mut PartitionChangeRecord) {
-        let (leader, is_unclean) = self.choose_leader();
+        let Choice { leader, is_unclean } = self.choose_leader();
         if leader == self.partition.leader {
             return;
         }
@@ -203,38 +220,37 @@ impl<'c> Change<'c> {
         }
     }
 
-    /// The next leader, and whether it may lack records.
-    fn choose_leader(&self) -> (i32, bool) {
+    fn choose_leader(&self) -> Choice {
         // The preferred replica is the first one. Only an election that asks for it replaces a working leader.
         if self.election == Election::Preferred
             && let Some(&preferred) = self.replicas.first()
             && self.can_lead_cleanly(preferred)
         {
-            return (preferred, false);
+            return Choice::clean(preferred);
         }
 
         // Each change of the leader interrupts clients.
         if self.can_lead_cleanly(self.partition.leader) {
-            return (self.partition.leader, false);
+            return Choice::clean(self.partition.leader);
         }
 
         if let Some(&leader) = self.replicas.iter().find(|&&broker| self.can_lead_cleanly(broker)) {
-            return (leader, false);
+            return Choice::clean(leader);
         }
 
         // No living replica is known to have all acknowledged records.
         if let Some(leader) = self.last_known_leader() {
-            return (leader, true);
+            return Choice::unclean(leader);
         }
 
         // Any other replica loses records, so the topic's rules or an operator must allow it.
         if self.election == Election::Unclean
             && let Some(leader) = self.unclean_leader()
         {
-            return (leader, true);
+            return Choice::unclean(leader);
         }
 
-        (NO_LEADER, false)
+        Choice::clean(NO_LEADER)
     }
 
     /// The first living replica, but not one that a move of Conclave is copying. Its election would end the move, and the old broker

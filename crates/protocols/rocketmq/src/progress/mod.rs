@@ -48,7 +48,7 @@ pub(crate) struct Progress {
     /// The master had acknowledged messages up to here at least [`REPLICATION_DELAY`] ago.
     acknowledged: Option<i64>,
     /// The next value of `acknowledged`, and the time at which the master told it.
-    pending: Option<(i64, Instant)>,
+    pending: Option<TimedOffset>,
     /// Otherwise the brokers use other name servers.
     has_had_route: bool,
     /// Since then the master is missing in the routes.
@@ -65,7 +65,14 @@ struct Replica {
     /// Its first heartbeat since the set lost its master.
     waits_since: Option<Instant>,
     /// An end of the master's log that it has not reached, and since when.
-    target: Option<(i64, Instant)>,
+    target: Option<TimedOffset>,
+}
+
+/// An offset of the master's log, and the time since which it counts.
+#[derive(Clone, Copy)]
+struct TimedOffset {
+    offset: i64,
+    since: Instant,
 }
 
 /// A slave in sync, as a possible successor.
@@ -80,13 +87,14 @@ impl Progress {
     /// Takes a heartbeat. `set` is the present row.
     pub(crate) fn note(&mut self, set: &ReplicaSet, heartbeat: Heartbeat, now: Instant) {
         self.follow(set);
-        if let Some((offset, _)) = self.pending.take_if(|(_, told)| now - *told >= REPLICATION_DELAY) {
-            self.acknowledged = Some(offset);
+        if let Some(due) = self.pending.take_if(|pending| now - pending.since >= REPLICATION_DELAY) {
+            self.acknowledged = Some(due.offset);
         }
 
         self.has_had_route |= heartbeat.is_routed_master.is_some();
         if set.master == Some(heartbeat.id) {
-            self.pending.get_or_insert((heartbeat.confirm_offset.min(heartbeat.max_offset), now));
+            let offset = heartbeat.confirm_offset.min(heartbeat.max_offset);
+            self.pending.get_or_insert(TimedOffset { offset, since: now });
             if self.has_had_route && heartbeat.is_routed_master != Some(true) {
                 self.unrouted_since.get_or_insert(now);
             } else {
@@ -133,8 +141,8 @@ impl Progress {
         // A target stays until it is reached. If it followed the master's log, a busy slave would never reach one.
         let earlier = before.and_then(|before| before.target);
         let master = set.master.and_then(|master| self.replicas.get(&master));
-        let newest = master.map(|master| (master.last.max_offset, now));
-        replica.target = [earlier, newest].into_iter().flatten().find(|(offset, _)| *offset > max_offset);
+        let newest = master.map(|master| TimedOffset { offset: master.last.max_offset, since: now });
+        replica.target = [earlier, newest].into_iter().flatten().find(|target| target.offset > max_offset);
         replica
     }
 
@@ -264,7 +272,7 @@ impl Progress {
 
     /// Whether a slave in sync sends heartbeats, but does not get the master's messages.
     pub(crate) fn has_stalled_slave(&self, set: &ReplicaSet, now: Instant) -> bool {
-        let since = |id: &u64| Some(self.replicas.get(id)?.target?.1);
+        let since = |id: &u64| Some(self.replicas.get(id)?.target?.since);
         set.in_sync.iter().any(|id| self.has_lasted(set, *id, since(id), now))
     }
 

@@ -39,8 +39,14 @@ pub(crate) enum Fault {
 #[derive(Default)]
 pub(crate) struct StoreHealth {
     answered_at: Option<Instant>,
-    /// An end of the commit log that is not on disk yet, and since when.
-    unflushed: Option<(f64, Instant)>,
+    unflushed: Option<Unflushed>,
+}
+
+/// An end of the commit log that is not on disk yet.
+#[derive(Clone, Copy)]
+struct Unflushed {
+    end: f64,
+    since: Instant,
 }
 
 impl StoreHealth {
@@ -49,13 +55,13 @@ impl StoreHealth {
         self.answered_at = Some(now);
         let end = number(&figures.commit_log_max_offset);
         let waiting = least_bytes(&figures.remain_how_many_data_to_flush);
-        let mut ends = self.unflushed.into_iter().chain([(end, now)]);
-        self.unflushed = if waiting > 0.0 { ends.find(|(earlier, _)| waiting > end - earlier) } else { None };
+        let mut ends = self.unflushed.into_iter().chain([Unflushed { end, since: now }]);
+        self.unflushed = if waiting > 0.0 { ends.find(|earlier| waiting > end - earlier.end) } else { None };
         if number(&figures.commit_log_disk_ratio).max(number(&figures.consume_queue_disk_ratio)) > DISK_RATIO_MAX {
             return Some(Fault::FullDisk);
         }
         let is_locked = number(&figures.page_cache_lock_time_mills) > LOCK_MILLISECONDS_MAX;
-        (is_locked || self.unflushed.is_some_and(|(_, since)| now - since >= FLUSH_TIMEOUT))
+        (is_locked || self.unflushed.is_some_and(|unflushed| now - unflushed.since >= FLUSH_TIMEOUT))
             .then_some(Fault::StalledDisk)
     }
 

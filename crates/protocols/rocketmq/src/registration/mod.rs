@@ -247,8 +247,14 @@ impl Checked {
 pub(crate) struct Repetitions {
     /// Has a random key, so a client cannot choose a body with a known digest.
     hasher: RandomState,
-    /// [`tables::changes`] of the state that they were compared with, and the digests.
-    known: Mutex<(u64, BTreeSet<u64>)>,
+    known: Mutex<Known>,
+}
+
+#[derive(Default)]
+struct Known {
+    /// [`tables::changes`] of the state that the registrations were compared with.
+    changes: u64,
+    digests: BTreeSet<u64>,
 }
 
 impl Repetitions {
@@ -258,16 +264,16 @@ impl Repetitions {
         let digest = self.hasher.hash_one((head.encode_to_vec(), checksum, is_compressed, body));
         let changes = tables::changes(state);
         let lock = || self.known.lock().unwrap_or_else(PoisonError::into_inner);
-        if Some(lock()).is_some_and(|known| known.0 == changes && known.1.contains(&digest)) {
+        if Some(lock()).is_some_and(|known| known.changes == changes && known.digests.contains(&digest)) {
             return Ok(None);
         }
         let checked = told.check(state, deletes)?;
         if checked.is_repetition {
             let mut known = lock();
-            if known.0 != changes || known.1.len() >= REPETITIONS_MAX {
-                *known = (changes, BTreeSet::new());
+            if known.changes != changes || known.digests.len() >= REPETITIONS_MAX {
+                *known = Known { changes, digests: BTreeSet::new() };
             }
-            known.1.insert(digest);
+            known.digests.insert(digest);
         }
         Ok(Some(checked))
     }

@@ -84,7 +84,8 @@ struct Term {
     writes: Semaphore,
     stalls: Mutex<Stalls>,
     /// The start by both clocks. A delay is measured by the monotonic one.
-    started: (u64, Instant),
+    started_unix_milliseconds: u64,
+    started_at: Instant,
 }
 
 impl Driver {
@@ -136,14 +137,15 @@ impl Term {
             freed: watch::Sender::new(()),
             writes: Semaphore::new(WRITES_IN_FLIGHT),
             stalls: Mutex::default(),
-            started: (unix_milliseconds(), Instant::now()),
+            started_unix_milliseconds: unix_milliseconds(),
+            started_at: Instant::now(),
             driver,
             threads,
         }
     }
 
     fn now(&self) -> u64 {
-        self.started.0.saturating_add(milliseconds(self.started.1.elapsed()))
+        self.started_unix_milliseconds.saturating_add(milliseconds(self.started_at.elapsed()))
     }
 
     /// Reserves room for a value of `accepted`. A bad value takes none.
