@@ -1,4 +1,4 @@
-//! The deciders: which node may take a replica, and which replica may stay. They know no balance and no wording.
+//! The deciders: which node may take a replica, and which replica may stay.
 
 use std::collections::BTreeMap;
 

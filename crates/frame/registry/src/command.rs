@@ -1,4 +1,4 @@
-//! Requests to the leader. Members of different versions exchange them, so a tag is never used twice. Knows nothing of their effects.
+//! Requests to the leader. Members of different versions exchange them, so a tag is never used twice.
 
 use prost::{Message, Oneof};
 

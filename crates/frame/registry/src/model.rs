@@ -1,4 +1,4 @@
-//! Services, instances and their names. Rows and commands hold them, so a tag is never used twice. Knows no table.
+//! Services, instances and their names. Rows and commands hold them, so a tag is never used twice.
 
 use std::collections::BTreeMap;
 use std::fmt;

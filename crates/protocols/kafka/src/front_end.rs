@@ -1,4 +1,4 @@
-//! The description of this protocol for the program: its names, its settings, and its start. Knows no request.
+//! The description of this protocol for the program: its names, its settings, and its start.
 
 use std::path::Path;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Sample requests, for the tests that every protocol gets. Knows no socket.
+//! Sample requests, for the tests that every protocol gets.
 //!
 //! A value is a list in subscriptions of client metrics, which need no broker. A long value takes several subscriptions.
 

@@ -1,4 +1,4 @@
-//! The typed view for the admin address: figures, problems and clients. Reads the tables, and knows no HTTP.
+//! The typed view for the admin address: figures, problems and clients.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

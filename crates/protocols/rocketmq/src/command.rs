@@ -1,4 +1,4 @@
-//! Requests that change something, on their way from the asked member to the leader. Knows nothing of what they do.
+//! Requests that change something, on their way from the asked member to the leader.
 
 use std::collections::BTreeMap;
 

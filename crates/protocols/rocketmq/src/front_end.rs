@@ -1,4 +1,4 @@
-//! RocketMQ as the program sees it: its names, settings and port. Knows no request.
+//! RocketMQ as the program sees it: its names, settings and port.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Sample requests, for the tests that every protocol gets: a value is a key-value setting. Knows no socket.
+//! Sample requests, for the tests that every protocol gets: a value is a key-value setting.
 
 use bytes::BufMut as _;
 use frontend::definition::sample::{

@@ -1,4 +1,4 @@
-//! The fields of a spec that older releases refuse, kept in `accepted_extension`. It knows no meaning of a field.
+//! The fields of a spec that older releases refuse, kept in `accepted_extension`.
 //!
 //! A leader that cannot read `accepted` starts no failover. So `accepted` has only fields that all releases know.
 //! An extension counts only if one transaction has written both keys, because an older leader replaces `accepted` alone.

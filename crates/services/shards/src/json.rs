@@ -1,4 +1,4 @@
-//! Reading of JSON that people write, with errors that name the field. It knows no field.
+//! Reading of JSON that people write, with errors that name the field.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{self, Display};

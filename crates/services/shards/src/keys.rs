@@ -1,4 +1,4 @@
-//! Names of the keys under `/conclave/placement/GROUP/`, and of groups, workers and shards. It knows no value.
+//! Names of the keys under `/conclave/placement/GROUP/`, and of groups, workers and shards.
 
 /// The prefix of all groups.
 pub const ROOT: &str = "/conclave/placement/";

@@ -1,4 +1,4 @@
-//! The description of the service for the program: its names, settings, commands and start. Knows no group.
+//! The description of the service for the program: its names, settings, commands and start.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! The keys of the section `[placement]`: limits on all groups together. Knows no group.
+//! The keys of the section `[placement]`: limits on all groups together.
 
 use settings::Keys;
 

@@ -1,4 +1,4 @@
-//! The spec of a group: its fields, their defaults, and the changes that are refused. It knows no key or worker.
+//! The spec of a group: its fields, their defaults, and the changes that are refused.
 
 use std::collections::{BTreeMap, BTreeSet};
 

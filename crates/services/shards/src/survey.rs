@@ -1,4 +1,4 @@
-//! Condition of a group's workers and shards, as the console and the command line show it. Knows no page and no terminal.
+//! Condition of a group's workers and shards, as the console and the command line show it.
 
 use std::collections::BTreeMap;
 

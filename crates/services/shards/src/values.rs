@@ -1,4 +1,4 @@
-//! JSON values of a group's keys, except the spec. It knows no rule of placement.
+//! JSON values of a group's keys, except the spec.
 //!
 //! Unknown fields are skipped: they belong to the application, or to a newer release.
 

@@ -1,5 +1,5 @@
 //! Paths of moves within one set. Each node on the way gains one slot and loses another, so only the ends change
-//! their counts. Knows no balance.
+//! their counts.
 
 use super::draft::{Draft, NONE};
 

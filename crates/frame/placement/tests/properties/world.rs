@@ -1,4 +1,4 @@
-//! The true state of a cluster, and how steps, reports and events change it. Knows no planner.
+//! The true state of a cluster, and how steps, reports and events change it. It does not use the planner.
 //!
 //! A node's ID is its index here. [`Run`](crate::run::Run) translates to the IDs of a planner.
 

@@ -1,4 +1,4 @@
-//! Conversions between Eureka's instances and those of other protocols. Knows no table.
+//! Conversions between Eureka's instances and those of other protocols.
 
 use super::model::{Change, Entry, Port, Registration, Standing, Status, application_name, lower};
 use crate::model::{Address, Instance};

@@ -1,4 +1,4 @@
-//! Instances as Eureka's clients know them. Rows and commands hold them, so a tag is never used twice. Knows no table.
+//! Instances as Eureka's clients know them. Rows and commands hold them, so a tag is never used twice.
 
 use std::fmt;
 

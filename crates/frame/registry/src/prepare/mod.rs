@@ -1,4 +1,4 @@
-//! Decisions of the leader. Knows no connection, clock or file.
+//! Decisions of the leader. They use no connection, clock or file.
 //!
 //! Invariants, after each decision:
 //!

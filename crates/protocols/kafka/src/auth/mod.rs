@@ -1,4 +1,4 @@
-//! Authentication: the users and principal rules of the configuration. Knows no connection.
+//! Authentication: the users and principal rules of the configuration.
 
 pub(crate) mod principal;
 pub(crate) mod sasl;

@@ -1,4 +1,4 @@
-//! Principal mapping (KIP-371): from the subject of a certificate to a user, by `kafka.tls_principal_rules`. Knows no TLS.
+//! Principal mapping (KIP-371): from the subject of a certificate to a user, by `kafka.tls_principal_rules`.
 
 use regex_lite::{Captures, Regex};
 

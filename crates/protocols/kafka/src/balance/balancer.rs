@@ -1,4 +1,4 @@
-//! The balancer, a plain value: tables, sizes and the time go in, and the next command comes out. Knows no thread and no clock.
+//! The balancer, a plain value: tables, sizes and the time go in, and the next command comes out.
 //!
 //! It follows the metadata log, so a change of a partition costs time for that partition alone. It reads all partitions at its start,
 //! after a round of sizes, and when a broker is fenced, unfenced or drained. It stores nothing: a new leader begins with a new one.

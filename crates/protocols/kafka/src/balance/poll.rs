@@ -1,4 +1,4 @@
-//! Asks the brokers for the sizes of their replicas and disks, and publishes the answers. Knows no plan.
+//! Asks the brokers for the sizes of their replicas and disks, and publishes the answers.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Sizes of replicas and disks from the brokers' answers to DescribeLogDirs, and the lag of moves. Knows no connection and no clock.
+//! Sizes of replicas and disks from the brokers' answers to DescribeLogDirs, and the lag of moves.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};

@@ -1,4 +1,4 @@
-//! The status and the plan as text for a terminal. Knows no connection.
+//! The status and the plan as text for a terminal.
 
 use plumbing::human::{aligned, paragraphs, printable, size};
 

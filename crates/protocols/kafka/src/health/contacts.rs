@@ -1,4 +1,4 @@
-//! Fetches and heartbeats of brokers at this member, as a plain value. Knows no socket or clock.
+//! Fetches and heartbeats of brokers at this member, as a plain value.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;

@@ -1,4 +1,4 @@
-//! Comparison of the log end offsets of in-sync replicas, as a plain value. Knows no socket or clock.
+//! Comparison of the log end offsets of in-sync replicas, as a plain value.
 //!
 //! A follower that stands still holds up all writes with `acks=all`. Its leader tells the controller only after
 //! `replica.lag.time.max.ms`, 30 seconds by default. The check counts rounds, so a member that stalls blames no broker.

@@ -1,4 +1,4 @@
-//! Metadata that the ensemble cannot serve as it is: it is changed, named or refused, and never passed over. Knows no file.
+//! Metadata that the ensemble cannot serve as it is: it is changed, named or refused, and never passed over.
 
 use std::collections::{BTreeMap, BTreeSet};
 

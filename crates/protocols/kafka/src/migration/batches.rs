@@ -1,4 +1,4 @@
-//! The batches in a segment or a snapshot of the metadata log, and how the file ends. Knows no record.
+//! The batches in a segment or a snapshot of the metadata log, and how the file ends.
 
 use std::fs::File;
 use std::io::{self, BufRead as _, BufReader, Read as _};

@@ -1,4 +1,4 @@
-//! The rules of `conclave snapshot load` for Kafka's rows. Knows no step of a load.
+//! The rules of `conclave snapshot load` for Kafka's rows.
 //!
 //! A load begins a new history as a restore does, so the next [epoch](super::epoch) raises all numbers that brokers know. Here they only
 //! become as high as those of the replaced data, which an earlier restore or load may have raised.

@@ -1,5 +1,5 @@
 //! Answers to requests that a quota or a full disk refuses. They carry the member's text: with a code alone, clients show "Unknown
-//! broker error". It knows no state.
+//! broker error".
 
 use bytes::Bytes;
 use kafka_protocol::error::ResponseError;

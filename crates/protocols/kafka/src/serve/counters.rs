@@ -1,5 +1,5 @@
 //! Counters for the metrics, and a log line for each unclean election. Each member follows the metadata log for them, as each of
-//! Kafka's controllers does, so a leader that dies hides no election. Knows no name of a metric.
+//! Kafka's controllers does, so a leader that dies hides no election.
 
 use std::collections::BTreeMap;
 use std::time::Instant;

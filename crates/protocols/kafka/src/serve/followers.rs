@@ -1,5 +1,5 @@
 //! Positions of the other members in the metadata log, for DescribeQuorum. Members acknowledge entries of all protocols, so the
-//! active controller translates these into offsets. Knows no request.
+//! active controller translates these into offsets.
 
 use std::time::Instant;
 

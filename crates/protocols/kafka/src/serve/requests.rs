@@ -1,4 +1,4 @@
-//! Dispatch of requests, also of those in an Envelope (KIP-590): this member answers, or the leader decides. Knows no connection.
+//! Dispatch of requests, also of those in an Envelope (KIP-590): this member answers, or the leader decides.
 
 use std::net::IpAddr;
 use std::sync::Arc;

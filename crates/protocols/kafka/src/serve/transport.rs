@@ -1,4 +1,4 @@
-//! Frames behind their lengths, within the limits of size, memory and time. Knows nothing of a frame but its key.
+//! Frames behind their lengths, within the limits of size, memory and time.
 
 use std::io;
 use std::net::SocketAddr;

@@ -1,4 +1,4 @@
-//! The settings of `conclave kafka balance set`: their keys, ranges and defaults. Knows no broker and no plan.
+//! The settings of `conclave kafka balance set`: their keys, ranges and defaults.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! The settings of Kafka's `server.properties`, each with what it is here, or why it is nothing. Knows no value.
+//! The settings of Kafka's `server.properties`, each with what it is here, or why it is nothing.
 //!
 //! `docs/reference/kafka-migration.md` has the same table.
 

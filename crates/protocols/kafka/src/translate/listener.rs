@@ -1,4 +1,4 @@
-//! The listener on which a controller serves brokers: its name, its addresses and its security protocol. Knows no key of ours.
+//! The listener on which a controller serves brokers: its name, its addresses and its security protocol.
 
 use settings::translation::{Address, SourceSettings};
 

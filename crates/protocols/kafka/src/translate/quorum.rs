@@ -1,4 +1,4 @@
-//! The controllers as members: the same list in the file of each, at the addresses that brokers know. Knows no guard.
+//! The controllers as members: the same list in the file of each, at the addresses that brokers know.
 
 use std::collections::BTreeSet;
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! The requests that are served, and in which versions. Knows nothing of what they do.
+//! The requests that are served, and in which versions.
 
 use bytes::Bytes;
 use kafka_protocol::messages::{

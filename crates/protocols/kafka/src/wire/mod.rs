@@ -1,4 +1,4 @@
-//! Frames of Kafka's protocol: requests with their headers, and answers. Knows nothing of what requests do.
+//! Frames of Kafka's protocol: requests with their headers, and answers.
 
 mod alter_partition;
 mod apis;

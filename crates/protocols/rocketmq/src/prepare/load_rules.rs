@@ -1,4 +1,4 @@
-//! Rules for RocketMQ's rows in `conclave snapshot load`. Knows no step of a load.
+//! Rules for RocketMQ's rows in `conclave snapshot load`.
 
 use frontend::migration::live::load::LoadRules;
 use prost::Message as _;

@@ -1,4 +1,4 @@
-//! Decisions of the leader, as functions of state and command. Knows no connection, clock or file.
+//! Decisions of the leader, as functions of state and command. They use no connection, clock or file.
 
 #[cfg(test)]
 mod bounds_tests;

@@ -1,5 +1,5 @@
 //! Progress of the replicas of one set, as their heartbeats tell it to one member. A plain value: heartbeats and the time go in,
-//! objections to elections and stalls come out. Knows no connection or clock.
+//! objections to elections and stalls come out.
 //!
 //! The sync state set alone does not make a replica a safe master. It keeps a slave for 15 seconds after its last message, and it
 //! knows nothing of a disk that was replaced. The other replicas drop all messages that a new master lacks.

@@ -1,4 +1,4 @@
-//! Health of a master's message store, from the figures of `mqadmin brokerStatus`. A plain value that knows no connection or clock.
+//! Health of a master's message store, from the figures of `mqadmin brokerStatus`.
 //!
 //! A broker with a full or stalled disk still sends its heartbeats.
 

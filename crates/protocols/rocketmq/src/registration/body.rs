@@ -1,4 +1,4 @@
-//! The body of a registration in its two forms, read as a stream of topics. It holds one topic at a time, and knows no state.
+//! The body of a registration in its two forms, read as a stream of topics. It holds one topic at a time.
 
 use std::fmt;
 use std::io::{self, BufReader, Read};

@@ -1,5 +1,4 @@
 //! State that the requests of one connection share: its handle to the member, its leases, and its turn on the blocking threads.
-//! Knows no request by its code.
 
 use std::collections::BTreeSet;
 use std::pin::Pin;

@@ -1,5 +1,5 @@
 //! One connection: frames in, answers out. Small answers from the state leave at once; those that wait overtake nothing and delay
-//! nothing. Knows no request by its code.
+//! nothing.
 //!
 //! Beyond two small buffers, all that a connection holds is charged to its share: large frames, requests that wait, large answers, and
 //! answers that the client does not read.

@@ -1,4 +1,4 @@
-//! The requests of brokers and tools to a controller. Knows no connection.
+//! The requests of brokers and tools to a controller.
 
 use std::collections::BTreeSet;
 use std::str::FromStr;

@@ -1,4 +1,4 @@
-//! Handling of a registration: it is compared with the state, sent to the leader if it differs, and answered. Knows no form of its body.
+//! Handling of a registration: it is compared with the state, sent to the leader if it differs, and answered.
 
 use std::sync::Arc;
 use std::time::Duration;

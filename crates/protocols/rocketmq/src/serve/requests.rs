@@ -1,4 +1,4 @@
-//! Dispatch of requests: the member's state answers at once, or the leader does. Knows no connection.
+//! Dispatch of requests: the member's state answers at once, or the leader does.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

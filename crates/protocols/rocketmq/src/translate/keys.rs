@@ -1,4 +1,4 @@
-//! The settings of RocketMQ's name server and controller, each with what it is here, or why it is nothing. Knows no value.
+//! The settings of RocketMQ's name server and controller, each with what it is here, or why it is nothing.
 //! `docs/reference/rocketmq-migration.md` has the same table.
 
 /// How a setting of theirs is translated.

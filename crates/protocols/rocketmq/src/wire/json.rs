@@ -1,5 +1,5 @@
 //! Bodies in JSON. Brokers write maps with numbers as keys without quotes, `{0:"a"}`, which is no JSON: both are read, and both
-//! can be written. Knows no message.
+//! can be written.
 
 use std::borrow::Cow;
 use std::io::{self, Write};

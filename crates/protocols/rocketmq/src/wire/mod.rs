@@ -1,4 +1,4 @@
-//! Frames: a length, a header in one of two encodings, and a body. Knows no request by its code.
+//! Frames: a length, a header in one of two encodings, and a body.
 
 pub(crate) mod json;
 mod response;

@@ -1,4 +1,4 @@
-//! Responses: a code, a remark, fields and a body. The leader decides them, and connections send them. Knows no bytes of frames.
+//! Responses: a code, a remark, fields and a body. The leader decides them, and connections send them.
 
 use std::collections::BTreeMap;
 

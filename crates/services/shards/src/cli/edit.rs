@@ -1,4 +1,4 @@
-//! Changes of a spec that the commands make, with their checks against the group. Knows no connection.
+//! Changes of a spec that the commands make, with their checks against the group.
 
 use anyhow::{Context as _, anyhow, bail, ensure};
 use serde_json::{Map, Value, json};

@@ -1,4 +1,4 @@
-//! Eviction of a worker that keeps its lease and does not work. It knows no shard.
+//! Eviction of a worker that keeps its lease and does not work.
 //!
 //! A plain revocation would delete the worker's key while its process may be serving. So the key outlives the lease:
 //!

@@ -1,4 +1,4 @@
-//! Keys of groups at a member, through etcd's port. Knows no command.
+//! Keys of groups at a member, through etcd's port.
 
 use anyhow::{Context as _, ensure};
 use etcd::local::prefix_end;

@@ -1,4 +1,4 @@
-//! Groups, their status and their plans as text for a terminal. Knows no connection.
+//! Groups, their status and their plans as text for a terminal.
 
 use frontend::view::browser::{GridMove, Urgency};
 use plumbing::human::{aligned, paragraphs, size};

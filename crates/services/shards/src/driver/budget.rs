@@ -1,4 +1,4 @@
-//! The limits of `[placement]`, divided among the groups in the order of asking. A plain value: it knows no key and no clock.
+//! The limits of `[placement]`, divided among the groups in the order of asking.
 
 use std::collections::BTreeMap;
 

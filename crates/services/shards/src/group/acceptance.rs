@@ -1,5 +1,4 @@
 //! Acceptance of a spec: `spec` is examined, copied to `accepted`, and in force once that write is back.
-//! It knows no role.
 
 use placement::ShardId;
 

@@ -1,5 +1,5 @@
 //! One group as a plain value: changes of its keys and the time go in, transactions come out.
-//! It knows no clock, thread or etcd client.
+//! It uses no clock, thread or etcd client.
 //!
 //! A [`Group`] is a copy of the group's keys at one revision. Its own writes come back by the watch like all others, so
 //! a new leader, `conclave why` and a dry run build the same value from a list of the keys.

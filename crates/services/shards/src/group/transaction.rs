@@ -1,4 +1,4 @@
-//! Keys that go into a group, and transactions that come out. It knows no etcd client and no rule of placement.
+//! Keys that go into a group, and transactions that come out.
 
 use std::collections::BTreeSet;
 

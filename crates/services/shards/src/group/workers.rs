@@ -1,4 +1,4 @@
-//! The workers of a group: their keys, which of them are registered, and their shards. It knows no role.
+//! The workers of a group: their keys, which of them are registered, and their shards.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! The order and the size of a group's transactions. It knows no rule of safety: `draft` has them.
+//! The order and the size of a group's transactions. The rules of safety are in `draft`.
 //!
 //! One transaction is under way at a time, until the watch has brought its result. So each transaction starts from the
 //! keys of one revision, and the planner never builds a step on another whose outcome is open.

@@ -1,4 +1,4 @@
-//! Orders of the operator, and the planner's progress, as changes of the row [`Balance`]. Knows no partition.
+//! Orders of the operator, and the planner's progress, as changes of the row [`Balance`].
 
 use node::Context;
 use state::Transaction;

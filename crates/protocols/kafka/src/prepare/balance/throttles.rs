@@ -1,4 +1,4 @@
-//! Replication throttles (KIP-73) of Conclave's moves, beside those of an operator. Knows no plan.
+//! Replication throttles (KIP-73) of Conclave's moves, beside those of an operator.
 //!
 //! A broker throttles a replica only if the topic's list names it and the broker has a rate. Its own rate overrides the default of the
 //! cluster. Kafka removes neither after a move, so each part that Conclave writes has a row, and only that part is removed.

@@ -1,5 +1,5 @@
 //! The model of `cargo xtask oracle kafka`: the same random requests, deaths and returns of brokers to another controller and to the
-//! decisions of this crate. After each step, the answers and the new metadata records must be the same. Knows no process or socket.
+//! decisions of this crate. After each step, the answers and the new metadata records must be the same.
 //!
 //! IDs that each side draws, epochs that are offsets, and orders that mean nothing are made equal first.
 
