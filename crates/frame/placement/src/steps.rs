@@ -151,7 +151,9 @@ impl Planner {
         if shard.is_frozen || shard.wanted == 0 {
             return None;
         }
-        let Some(primary) = self.running_primary(shard) else { return self.step_without_primary(shard, plan) };
+        let Some(primary) = self.running_primary(shard) else {
+            return self.step_without_primary(shard, plan).or_else(|| self.drop_of_lost(shard, plan?));
+        };
         let plan = plan?;
 
         let successor = || {
@@ -170,6 +172,10 @@ impl Planner {
             let action =
                 if node == primary.node { Action::HandOver { to: successor()? } } else { Action::Drop { node } };
             return Some((action, cause));
+        }
+
+        if let Some(step) = self.drop_of_lost(shard, plan) {
+            return Some(step);
         }
 
         let is_all_active = self.count_active(shard) == shard.replicas.len();
@@ -254,6 +260,25 @@ impl Planner {
         let replica = shard.replicas.iter().filter(is_due).min_by_key(rank)?;
         let cause = if replica.is_leaving { Cause::Replaced(replica.node) } else { plan.removal(replica.node)? };
         Some((replica.node, if cause.is_balance() { Cause::Surplus } else { cause }))
+    }
+
+    /// Drops a lost replica beyond the wanted number, if the shard is stateless. Otherwise nodes that report and leave at once
+    /// would pile up. A lost replica of a stateful shard may have its last data, so it waits for [`due_drop`](Self::due_drop).
+    fn drop_of_lost(&self, shard: &Shard, plan: &ShardPlan) -> Option<(Action, Cause)> {
+        if self.rules.is_stateful || shard.replicas.len() <= usize::from(shard.wanted) {
+            return None;
+        }
+
+        // The last replica in sync stays: it is the stored sign that the shard has started.
+        let in_sync = shard.replicas.iter().filter(|replica| replica.is_in_sync).count();
+        let is_due = |replica: &&Replica| {
+            matches!(plan.removal(replica.node), Some(Cause::NodeLost(_)))
+                && (!replica.is_in_sync || in_sync > 1)
+                && plan.pending_moves(shard).all(|planned| planned.from != Some(replica.node))
+        };
+        let rank = |replica: &&Replica| (!replica.is_leaving, replica.is_in_sync, &self.node(replica.node).name);
+        let node = shard.replicas.iter().filter(is_due).min_by_key(rank)?.node;
+        Some((Action::Drop { node }, Cause::NodeLost(node)))
     }
 
     /// The planned successor of the running primary.

@@ -170,3 +170,44 @@ fn a_move_is_cancelled_if_its_target_drains() {
     assert_eq!((dropped.count(), cluster.replicas()), (unfinished, vec![6, 6, 0]));
     assert_eq!(copies(&cluster.settle()), 0);
 }
+
+#[test]
+fn workers_that_report_and_leave_at_once_do_not_pile_up_in_a_stateless_shard() {
+    for stable in [None, Some("b1")] {
+        let rules = Rules { is_stateful: false, delay_milliseconds: Some(0), ..Rules::default() };
+        let mut cluster = Cluster::new(rules, "a0");
+        stable.into_iter().for_each(|name| cluster.join(name));
+        let id = cluster.put(0, if stable.is_some() { "b1 a0" } else { "a0" });
+        cluster.leave("a0");
+
+        for name in (1..10).map(|number| format!("a{number}")) {
+            cluster.join(&name);
+            let steps = cluster.steps();
+            assert_eq!(copies(&steps), 1, "{name}");
+            // The planner sees the report and the departure together.
+            cluster.finish(&steps[0]);
+            cluster.leave(&name);
+            cluster.settle();
+            let shard = cluster.planner.shard(id).unwrap();
+            assert_eq!(shard.replicas.len(), usize::from(shard.wanted), "{name}: {shard:?}");
+        }
+    }
+}
+
+#[test]
+fn without_a_primary_only_a_stateless_shard_drops_lost_replicas_and_it_keeps_one_in_sync() {
+    for is_stateful in [true, false] {
+        let rules = Rules { is_stateful, delay_milliseconds: Some(1000), ..Rules::default() };
+        let mut cluster = Cluster::new(rules, "a1 a2 a3");
+        let id = cluster.put(0, "a1 a2 a3");
+        cluster.change_shard(id, |shard| (shard.wanted, shard.replicas[2].is_in_sync) = (1, false));
+        ["a1", "a2", "a3"].into_iter().for_each(|name| cluster.leave(name));
+        assert_eq!(cluster.steps(), [], "the delay has not passed");
+
+        cluster.now_milliseconds = 1000;
+        while !cluster.steps().is_empty() {}
+        let replicas = cluster.planner.shard(id).unwrap().replicas;
+        let in_sync: Vec<bool> = replicas.iter().map(|replica| replica.is_in_sync).collect();
+        assert_eq!(in_sync, if is_stateful { vec![true, true, false] } else { vec![true] });
+    }
+}

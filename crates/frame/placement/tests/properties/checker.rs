@@ -121,7 +121,10 @@ fn remove(world: &World, shard: &Shard, node: NodeId) -> Checked {
     let wanted = usize::from(shard.wanted);
     ensure!(shard.replicas.len() > wanted, "the shard has no surplus");
     let others = shard.replicas.iter().filter(|it| it.node != node && it.is_in_sync && !it.is_failed).count();
-    ensure!(others >= wanted || !dropped.is_in_sync, "only {others} other replicas are in sync");
+    let is_spare = !world.rules.is_stateful
+        && world.is_lost(node)
+        && shard.replicas.iter().any(|it| it.node != node && it.is_in_sync);
+    ensure!(others >= wanted || !dropped.is_in_sync || is_spare, "only {others} other replicas are in sync");
     Ok(())
 }
 
