@@ -101,7 +101,7 @@ pub(crate) struct Configuration {
     /// The sections of the protocols.
     pub(crate) protocols: Sections,
     /// `NAME.quota_bytes` of each protocol.
-    pub(crate) quotas: keys::quotas::Quotas,
+    pub(crate) quotas: BTreeMap<&'static str, Option<usize>>,
     /// The keys that the file sets.
     pub(crate) stated: BTreeSet<String>,
     /// The keys whose values follow from other sections.

@@ -1,6 +1,5 @@
 //! The key `NAME.quota_bytes`, which each protocol has by being in the list of protocols.
 
-use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 use frontend::Dataset;
@@ -8,9 +7,6 @@ use settings::{GIB, KIB, Kind, Mark, Presence, SettingKey, marked_key};
 
 use crate::config::Configuration;
 use crate::protocols::{FRONT_ENDS, datasets};
-
-/// The value of each of these keys, by the name of the key.
-pub(crate) type Quotas = BTreeMap<&'static str, Option<usize>>;
 
 /// The protocols that have a key. One without tables has all its data in a shared protocol, whose key applies.
 pub(in crate::config) fn with_tables() -> impl Iterator<Item = Dataset> {
