@@ -31,6 +31,7 @@ impl Protocol for Counter {
         let Ok(Command { name, kind: Some(kind) }) = Command::decode(request) else {
             return "error: the leader does not know this request: it runs another version".into();
         };
+
         let (total, lease) = tables::counter(transaction.state(), &name);
         match kind {
             Kind::Add(number) => {

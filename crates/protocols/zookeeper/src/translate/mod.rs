@@ -308,7 +308,6 @@ fn identities(settings: &SourceSettings, document: &mut Document<'_>) {
         );
     }
 
-    // Only this word switches them off there.
     if let Some(setting) = settings.get("skipACL") {
         let is_skipped = setting.value == "yes";
         document.put("zookeeper.skip_access_lists", &is_skipped.to_string());

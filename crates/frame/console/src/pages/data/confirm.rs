@@ -168,6 +168,7 @@ pub(super) async fn ask_delete_folder(context: Context) -> Answer {
     let item = item_of_folder(&place, &caller, folder).await?;
     let item_stays = item.as_ref().is_some_and(|item| !item.can_delete);
     let version = item.filter(|item| item.can_delete).map(|item| item.version);
+
     let counted = folder.to_vec();
     let turn = place.turn().await.map_err(|error| place.refusal(&error))?;
     let count = place.call(move |browser, collection| {

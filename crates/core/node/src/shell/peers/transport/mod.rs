@@ -332,6 +332,7 @@ impl Transport {
         drop(slot);
         let Some((mut stream, peer, purpose, release)) = identified else { return Ok(()) };
         Handshake::welcome(&mut stream, &self.release).await?;
+
         let lane = match purpose {
             Purpose::Lane(lane) => lane,
             Purpose::Snapshot => return Ok(self.store.receive(peer.id, &mut stream).await?),
@@ -341,6 +342,7 @@ impl Transport {
         self.resolver.suggest(&peer.address().peer, source);
         let mut generation = self.establish(&peer, lane, Direction::Inbound, release, || {});
         peer.is_up.notify_waiters();
+
         let ended = tokio::select! {
             ended = self.read_frames(&peer, lane, generation.number, stream) => ended,
             _ = generation.changes.changed() => return Ok(()),
