@@ -69,8 +69,9 @@ impl ClientInfo {
     /// The principal follows from the subject of the client's certificate, as in Kafka, unless SASL names it later. `None`: no rule
     /// has a user for the subject.
     pub(super) fn new(shared: &Shared, connection: &Connection) -> Option<ClientInfo> {
-        let user = match connection.wire.peer() { None => "ANONYMOUS".to_owned(),
-Some(_) if shared.settings.has_sasl() => "ANONYMOUS".to_owned(),
+        let user = match connection.wire.peer() {
+            None => "ANONYMOUS".to_owned(),
+            Some(_) if shared.settings.has_sasl() => "ANONYMOUS".to_owned(),
             Some(peer) => shared.auth.principals.user(&peer.subject).or_else(|| {
                 let client = connection.client;
                 let subject = &peer.subject;
