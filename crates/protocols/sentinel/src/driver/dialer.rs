@@ -21,8 +21,10 @@ use super::connection::{Connection, LinkError, Unconfirmed};
 use super::encryption::connector;
 use crate::controller::{Address, Server, Topology};
 
-/// The time for each address of a name but the last, which has all the time that is left. A probe must reach its second address.
-const ADDRESS_TIMEOUT: Duration = Duration::from_millis(400);
+/// The time for each address of a name but the last, which has all the time that is left.
+const ADDRESS_TIMEOUT: Duration = Duration::from_secs(1);
+/// The same for a probe, which must reach its second address within a second.
+pub(super) const PROBE_ADDRESS_TIMEOUT: Duration = Duration::from_millis(400);
 /// The wait for a look-up, if the row has the server's last IP address. A later answer serves the next connection.
 const REFRESH_TIMEOUT: Duration = Duration::from_millis(100);
 /// How long an answer of DNS vouches for an address. That is longer than the interval of polls, so even a slow answer serves one.
@@ -123,7 +125,7 @@ impl Dialer {
         lookup_timeout: Duration,
     ) -> Result<Connection, LinkError> {
         self.fill(slot)?;
-        self.open_connection(address, lookup_timeout).await
+        self.open_connection(address, lookup_timeout, ADDRESS_TIMEOUT).await
     }
 
     /// Fills the slot, or waits for one of a few spare sockets. A member that is full of clients must still confirm a death.
@@ -136,8 +138,9 @@ impl Dialer {
         &self,
         address: &Address,
         lookup_timeout: Duration,
+        address_timeout: Duration,
     ) -> Result<Connection, LinkError> {
-        let (socket, unconfirmed) = self.socket(address, lookup_timeout).await?;
+        let (socket, unconfirmed) = self.socket(address, lookup_timeout, address_timeout).await?;
         socket.set_nodelay(true)?;
         let is_named = address.host.parse::<IpAddr>().is_err();
         let ip = is_named.then_some(socket.peer_addr()?.ip());
@@ -159,7 +162,7 @@ impl Dialer {
     pub(super) async fn probe(&self, address: &Address) -> Outcome {
         let permit = Scope::current().and_then(|scope| scope.connections.admit());
         let _spare = if permit.is_none() { self.spare_probes.acquire().await.ok() } else { None };
-        match timeout(PROBE_TIMEOUT, self.socket(address, PROBE_TIMEOUT / 2)).await {
+        match timeout(PROBE_TIMEOUT, self.socket(address, PROBE_TIMEOUT / 2, PROBE_ADDRESS_TIMEOUT)).await {
             Ok(Ok(_)) => Outcome::Answered,
             Ok(Err(LinkError::Refused)) => Outcome::Refused,
             Ok(Err(LinkError::Unresolved(_))) => Outcome::Unresolved,
@@ -179,13 +182,14 @@ impl Dialer {
         &self,
         address: &Address,
         lookup_timeout: Duration,
+        address_timeout: Duration,
     ) -> Result<(TcpStream, Option<Unconfirmed>), LinkError> {
         let (found, unconfirmed) = self.resolve(address, lookup_timeout).await?;
         let mut found = found.into_iter().peekable();
         let mut problem = LinkError::Refused;
         while let Some(target) = found.next() {
             let connected = if found.peek().is_some() {
-                let in_time = timeout(ADDRESS_TIMEOUT, TcpStream::connect(target)).await;
+                let in_time = timeout(address_timeout, TcpStream::connect(target)).await;
                 in_time.unwrap_or_else(|_| Err(ErrorKind::TimedOut.into()))
             } else {
                 TcpStream::connect(target).await

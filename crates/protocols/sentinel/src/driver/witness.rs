@@ -6,7 +6,7 @@ use frontend::liveness::failure_detector::{Outcome, Witness};
 use tokio::time::timeout;
 
 use super::connection::{Access, LinkError};
-use super::dialer::Slot;
+use super::dialer::{PROBE_ADDRESS_TIMEOUT, Slot};
 use crate::controller::{Address, Info};
 use crate::serve::Shared;
 use crate::tables::{self, ReplicaSet};
@@ -31,7 +31,8 @@ impl Shared {
         let limit = Duration::from_millis(set.options.down_after_milliseconds / 2);
         let limit = limit.clamp(PROBE_TIMEOUT_MIN, PROBE_TIMEOUT_MAX);
         let probe = async {
-            let mut connection = self.dialer.for_set(&set.topology).open_connection(address, limit / 2).await?;
+            let dialer = self.dialer.for_set(&set.topology);
+            let mut connection = dialer.open_connection(address, limit / 2, PROBE_ADDRESS_TIMEOUT).await?;
             connection.log_in(&access).await?;
             connection.info(&access).await
         };
