@@ -353,11 +353,19 @@ impl Cluster {
         self.kill(follower)?;
         rewrite(&mut self.datasets)?;
         let missed = admin::status(&leader.admin)?["commit"].as_u64().context("/status has no commit")?;
+
         // The log starts behind the older one of two snapshots.
         let mut session = self.session(Protocol::ZooKeeper);
         let write = || session.must_write(&[BALLAST; 10]).and_then(|()| snapshots_after(leader, missed));
         let wait = Wait::new("two snapshots").timeout(Duration::from_secs(900)).interval(Duration::ZERO);
         wait.poll(write, |count| *count >= 2)?;
+
+        // A leader keeps the log for its continuous backup, and would send the follower entries instead of a snapshot.
+        let written = admin::status(&leader.admin)?["commit"].as_u64();
+        let is_saved =
+            |status: &serde_json::Value| status["backup"].is_null() || status["backup"]["reached"].as_u64() >= written;
+        admin::ask_until(&leader.admin, "a continuous backup of all entries", is_saved)?;
+
         self.while_rewriting(|ensemble| {
             ensemble.restart(follower)?;
             let diary = || admin::get(&ensemble.member(follower).admin, "/diary?limit=1000");
