@@ -25,20 +25,18 @@ async fn the_writes_of_a_connection_wait_for_no_earlier_reply() {
     client.send_bytes(round.repeat(5).as_bytes()).await;
     eventually("all writes are committed", async || watcher.shown("GET count").await == r#""15""#).await;
 
-    let replies = async {
-        for count in (0..15).step_by(3) {
-            let expected = [
-                format!("{}", count + 1),
-                format!(r#""{}""#, count + 1),
-                "OK".into(),
-                "QUEUED".into(),
-                format!("[{}]", count + 2),
-                format!("{}", count + 3),
-            ];
-            client.check(&expected.each_ref().map(|reply| ("", reply.as_str()))).await;
-        }
-    };
-    lag.release_during(replies).await;
+    lag.release();
+    for count in (0..15).step_by(3) {
+        let expected = [
+            format!("{}", count + 1),
+            format!(r#""{}""#, count + 1),
+            "OK".into(),
+            "QUEUED".into(),
+            format!("[{}]", count + 2),
+            format!("{}", count + 3),
+        ];
+        client.check(&expected.each_ref().map(|reply| ("", reply.as_str()))).await;
+    }
 }
 
 #[tokio::test]
