@@ -1,7 +1,10 @@
 //! Leases of keys, and the answers about their remaining time.
 
+use std::cell::RefCell;
+
 use node::Protocol as _;
 use resp::Value;
+use state::{LeaseClock, LeaseId, State};
 
 use super::{Bench, CONTEXT, FIRST, words};
 use crate::command;
@@ -23,6 +26,33 @@ fn only_the_lease_ends_a_key_and_an_overdue_key_makes_no_waiter_spin() {
         records,
         ["job expired. Cause: no renewal or deletion within the TTL. Evidence: type string, TTL 30000 ms"]
     );
+}
+
+/// A long script goes on in the background, where no clock tells that a key is overdue.
+#[test]
+fn a_script_shows_its_keys_to_the_leaders_clock_before_it_uses_them() {
+    #[derive(Default)]
+    struct Asked(RefCell<Vec<LeaseId>>);
+
+    impl LeaseClock for Asked {
+        fn remaining_milliseconds(&self, _: &State, lease: LeaseId) -> Option<u64> {
+            self.0.borrow_mut().push(lease);
+            None
+        }
+    }
+
+    let mut bench = Bench::new();
+    bench.run(&["SET named 1 PX 20", "SET other 1 PX 20"]);
+    let named = bench.lease("named");
+
+    let asked = Asked::default();
+    let mut transaction = bench.state.begin(bench.now);
+    transaction.set_lease_clock(&asked);
+    let reply =
+        bench.redis.prepare(&CONTEXT, &mut transaction, &command::single(FIRST, words("EVAL return(7) 1 named")));
+    drop(transaction.finish());
+    assert_eq!(command::reply(&reply), Value::Integer(7));
+    assert_eq!(*asked.0.borrow(), [named]);
 }
 
 #[test]
