@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use state::{State, TableSpec};
 
 use crate::release::ONE_COPY_VERSION;
-use crate::{Limits, Protocol};
+use crate::{Limits, Protocol, ProtocolId};
 
 /// A row's place in its tree, and the head of its allocation.
 const ROW_BYTES: u64 = 96;
@@ -25,7 +25,8 @@ pub struct Quota {
     pub hard_bytes: u64,
     /// Bytes that each protocol may hold although `hard_bytes` is reached.
     pub reserve_bytes: u64,
-    /// The overhead that counts for each row, and twice for a row with a lease. 0 unless the quota follows from the memory.
+    /// The overhead that counts for each row, and twice for a row with a lease. It also counts for each lease, whose
+    /// deadline and age are outside the state. 0 unless the quota follows from the memory.
     pub row_bytes: u64,
     /// The limit that decides `hard_bytes`.
     pub source: QuotaSource,
@@ -108,12 +109,17 @@ impl Quota {
     /// The size of all data, as this quota counts it.
     #[must_use]
     pub fn counted_bytes(&self, state: &State) -> u64 {
-        state.bytes() + self.overhead(state.rows() + state.leased_rows(), state.key_copy_bytes())
+        state.bytes() + self.overhead(counted_rows(state), state.key_copy_bytes())
     }
 
-    /// The bytes that this quota counts on top of these tables' size. Tiny rows take many times their size in memory.
+    /// The bytes that this quota counts on top of [`bytes_used`](crate::bytes_used). Tiny rows take many times their
+    /// size in memory.
     #[must_use]
-    pub fn row_overhead(&self, state: &State, tables: &[TableSpec]) -> u64 {
+    pub fn row_overhead(&self, state: &State, protocol: ProtocolId, tables: &[TableSpec]) -> u64 {
+        self.table_overhead(state, tables) + state.lease_count_of(protocol.0) as u64 * self.row_bytes
+    }
+
+    fn table_overhead(&self, state: &State, tables: &[TableSpec]) -> u64 {
         if self.row_bytes == 0 {
             return 0;
         }
@@ -130,7 +136,7 @@ impl Quota {
     #[must_use]
     pub fn old_version_bytes(&self, state: &State, protocol: &dyn Protocol) -> u64 {
         let tables = protocol.old_version_tables();
-        tables.iter().map(|table| state.table_bytes(table.id)).sum::<u64>() + self.row_overhead(state, tables)
+        tables.iter().map(|table| state.table_bytes(table.id)).sum::<u64>() + self.table_overhead(state, tables)
     }
 
     /// The bytes by which the data may still grow.
@@ -140,9 +146,14 @@ impl Quota {
     }
 }
 
+/// How often [`Quota::row_bytes`] counts for all data.
+fn counted_rows(state: &State) -> usize {
+    state.rows() + state.leased_rows() + state.lease_count()
+}
+
 /// An estimate of the memory that the data and their history take.
 pub(crate) fn state_memory_bytes(state: &State) -> u64 {
-    let rows = (state.rows() + state.leased_rows()) as u64;
+    let rows = counted_rows(state) as u64;
     let history: u64 = state.histories().map(|history| history.bytes() + history.bytes_at_point()).sum();
     state.bytes() + state.decision_bytes() + rows * ROW_BYTES + history
 }

@@ -27,7 +27,7 @@ pub(super) fn find_room(
     }
 
     let quota = node::Quota { row_bytes: report.quota_row_bytes, ..node::Quota::of(&node::Limits::default()) };
-    let needed = needed + quota.row_overhead(source.state, source.tables);
+    let needed = needed + quota.row_overhead(source.state, source.protocol, source.tables);
     let used = report.state_bytes.saturating_sub(present.staged_bytes);
     let limit = report.quota_hard_bytes;
     let is_small = needed <= report.quota_reserve_bytes;

@@ -38,7 +38,8 @@ impl Space {
     pub(crate) fn of(state: &State, limits: &node::Limits, quota: &node::Quota) -> Space {
         let room = |space: &Space| space.quota_bytes.saturating_sub(space.bytes);
         let bytes = node::bytes_used(state, PROTOCOL, TABLES);
-        let reserve = Space { bytes: bytes + quota.row_overhead(state, TABLES), quota_bytes: quota.reserve_bytes };
+        let reserve =
+            Space { bytes: bytes + quota.row_overhead(state, PROTOCOL, TABLES), quota_bytes: quota.reserve_bytes };
         let hard = Space { bytes: quota.counted_bytes(state), quota_bytes: quota.hard_bytes };
         let shared = if room(&reserve) > room(&hard) { reserve } else { hard };
         let own = limits.quota_bytes_of(PROTOCOL).map(|quota_bytes| Space { bytes, quota_bytes });
@@ -52,7 +53,7 @@ pub(crate) fn is_short_of_space(state: &State, limits: &node::Limits, quota: &no
     let is_near = |bytes: u64, limit: u64| bytes > limit - limit / QUOTA_LEFT;
     limits.quota_bytes_of(PROTOCOL).is_some_and(|limit| is_near(own, limit))
         || (is_near(quota.counted_bytes(state), quota.hard_bytes)
-            && is_near(own + quota.row_overhead(state, TABLES), quota.reserve_bytes))
+            && is_near(own + quota.row_overhead(state, PROTOCOL, TABLES), quota.reserve_bytes))
 }
 
 /// Whether a client has activated an alarm of this kind.

@@ -78,7 +78,8 @@ fn admit_growth(
 ) -> Result<(), OverQuota> {
     let own = used(after, owner);
     let grown = own.saturating_sub(used(before, owner));
-    let overhead = |state: &State, protocol: &dyn Protocol| context.quota.row_overhead(state, protocol.tables());
+    let overhead =
+        |state: &State, protocol: &dyn Protocol| context.quota.row_overhead(state, protocol.id(), protocol.tables());
     if (grown == 0 && overhead(after, owner) <= overhead(before, owner)) || fills_only_cache(owner, before, after) {
         return Ok(());
     }

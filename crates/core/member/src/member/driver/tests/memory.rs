@@ -54,6 +54,14 @@ fn the_smallest_voter_decides_the_quota_also_while_it_is_away() {
 }
 
 #[test]
+fn a_lease_counts_with_its_deadline_and_its_age() {
+    let mut ensemble = Ensemble::new(1, Limits { memory_quota_bytes: Some(22_400), ..limits() });
+    let leader = ensemble.leader();
+    let is_granted = |lease: &i64| ensemble.ask(leader, &Ask::Grant(*lease, 60_000)).is_some_and(|done| done.is_ok());
+    assert_eq!((1..).take_while(is_granted).count(), 100);
+}
+
+#[test]
 fn the_larger_quota_waits_for_the_end_of_the_upgrade_and_a_stated_one_holds() {
     let limits = Limits { two_copies_quota_bytes: Some(1000), ..limits() };
     let quota = |limits: &Limits, version| crate::Quota::among(limits, u64::MAX, version);

@@ -142,7 +142,7 @@ pub fn freed_bytes(state: &State, data: &Dataset, quota: &Quota) -> u64 {
     let protocol = data.protocol.id();
     let mut tables = data.protocol.tables().to_vec();
     tables.retain(|table| !data.load_rules.merges(table.id, &[]));
-    let old = node::bytes_used(state, protocol, &tables) + quota.row_overhead(state, &tables);
+    let old = node::bytes_used(state, protocol, &tables) + quota.row_overhead(state, protocol, &tables);
     let staged_overhead = record::staged_count(state, protocol) * quota.row_bytes;
     old + record::Load::of(state, protocol).staged_bytes + staged_overhead
 }
@@ -152,8 +152,9 @@ pub fn freed_bytes(state: &State, data: &Dataset, quota: &Quota) -> u64 {
 #[must_use]
 pub fn refill_limit_bytes(state: &State, datasets: &[Dataset], quota: &Quota) -> u64 {
     let in_reserve = |data: &Dataset| {
+        let protocol = data.protocol.id();
         let tables = data.protocol.tables();
-        (node::bytes_used(state, data.protocol.id(), tables) + quota.row_overhead(state, tables))
+        (node::bytes_used(state, protocol, tables) + quota.row_overhead(state, protocol, tables))
             .min(quota.reserve_bytes)
     };
     quota.hard_bytes + quota.hard_bytes / 8 + datasets.iter().map(in_reserve).sum::<u64>()
