@@ -61,7 +61,7 @@ metadata:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: "conclave"
 data:
-  pod-checksum: "8cd4bb91182518db1650f10837c3ccbf8791b8e6040fc3b77c69f29a60dfb284"
+  pod-checksum: "7541c28a4e846b3a6e6e82aa5c879e97fb9ab930739d071966c8da30ede001e3"
   conclave.toml: |
     data = "/data/conclave"
     ensemble = "example"
