@@ -134,14 +134,17 @@ impl Controller {
 
     /// Accepts the new process, since no replica has better data. That is final, so slow replicas get their full time.
     fn keep_restarted_master(&mut self, since: Turn, cause: &str, evidence: &str) {
-        let master = self.observed(&self.topology().master.address).and_then(Observed::info);
-        let Some(info) = master.filter(|info| !info.is_loading).cloned() else { return };
+        let Some(master) = self.observed(&self.topology().master.address) else { return };
+        let Some(info) = master.info().filter(|info| !info.is_loading).cloned() else { return };
+        let loaded_in = master.loaded_in;
         if let Some(replica) = self.loading_rival() {
             self.obstacle = Some(format!("{replica} may have more data than the restarted master: {evidence}"));
             return;
         }
+
+        // A replica that refused a request before the end of the master's load may have started since.
         let is_misled = self.follows_outdated_server(&info);
-        let is_early = self.awaits_replica() || self.awaits_link();
+        let is_early = !self.are_refusals_confirmed(loaded_in) || self.awaits_replica() || self.awaits_link();
         if !is_misled && (is_early || !self.are_replicas_heard(since, self.options().down_after)) {
             return;
         }

@@ -82,6 +82,8 @@ pub(super) struct Observed {
     pub(super) loading_uptime: Duration,
     /// The time of the first answer of this process after its load.
     pub(super) loaded_since: Option<Duration>,
+    /// The turn of that answer.
+    pub(super) loaded_in: Turn,
     /// The last time at which a replica was linked to its master. The master's faults move it, so they do not count.
     pub(super) linked_at: Duration,
     /// Since this time, the server reports the role of a replica.
@@ -270,8 +272,9 @@ impl Observed {
         if info.is_loading {
             self.loading_uptime = info.uptime;
             self.loaded_since = None;
-        } else {
-            self.loaded_since.get_or_insert(now);
+        } else if self.loaded_since.is_none() {
+            self.loaded_since = Some(now);
+            self.loaded_in = turn;
         }
         self.was_detached |= info.is_detached();
         self.promoted_in = if info.is_master() { self.promoted_in.or(self.replica_since.map(|_| turn)) } else { None };

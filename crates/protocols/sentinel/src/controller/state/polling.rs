@@ -49,6 +49,21 @@ impl Controller {
         addresses.iter().filter(|address| !self.is_heard(address, turn, wait)).count() == 0
     }
 
+    /// Whether each replica that refuses connections has refused a request of `turn` or later. Asks the others again.
+    pub(in crate::controller) fn are_refusals_confirmed(&mut self, turn: Turn) -> bool {
+        let mut are_confirmed = true;
+        for replica in &self.topology.replicas {
+            let Some(observed) = self.servers.get_mut(&replica.address) else { continue };
+            if observed.refusals > 0 && observed.last_asked < turn {
+                are_confirmed = false;
+                if observed.is_idle() {
+                    observed.poll_by(self.now);
+                }
+            }
+        }
+        are_confirmed
+    }
+
     /// Begins the polls that are due. Returns the time of the next poll or timeout.
     pub(super) fn poll(&mut self) -> Duration {
         let now = self.now;

@@ -314,6 +314,45 @@ fn a_master_with_less_is_replaced_by_a_replica_that_loads_for_longer() {
     }
 }
 
+/// The leader's last poll of the replica is refused, and its next poll of the master gets an answer.
+#[test]
+fn a_replica_that_returns_just_before_the_master_is_compared_with_it() {
+    for absence in [milliseconds(200), seconds(10)] {
+        for offset in (0..10).map(|ticks| milliseconds(10 * ticks)) {
+            let mut world = with_older_file();
+            let data = world.servers[1].data.clone();
+            world.servers[1].save();
+            world.kill(1);
+            world.run(absence + offset);
+
+            restart_slowly(&mut world, 1);
+            world.restart_from_snapshot(0);
+            world.run(seconds(1));
+            assert!(!world.recorded("kept the restarted master"), "{absence:?} + {offset:?}: {:#?}", world.records);
+            if offset.is_zero() {
+                assert_ends_with(&mut world, 1, &data);
+            }
+        }
+    }
+}
+
+#[test]
+fn a_replica_that_returns_at_the_end_of_the_masters_load_is_compared_with_it() {
+    for offset in (0..10).map(|ticks| milliseconds(10 * ticks)) {
+        let mut world = with_older_file();
+        world.servers[1].save();
+        world.kill(1);
+        world.run(offset);
+        world.restart_from_snapshot(0);
+        world.servers[0].load_for(seconds(3));
+        world.until(seconds(4), |world| !world.servers[0].is_loading);
+
+        restart_slowly(&mut world, 1);
+        world.run(seconds(1));
+        assert!(!world.recorded("kept the restarted master"), "{offset:?}: {:#?}", world.records);
+    }
+}
+
 #[test]
 fn a_master_serves_while_a_replica_loads_and_keeps_its_role_if_it_has_no_less() {
     let mut world = with_older_file();

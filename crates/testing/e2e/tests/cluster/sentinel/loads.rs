@@ -155,7 +155,7 @@ fn a_master_with_less_is_replaced_by_a_replica_that_loads_for_longer() {
     begin_load(&mut set.servers[1]);
     configure(&set.servers[0], "repl-diskless-sync-delay 600");
     set.servers[0].restart().unwrap();
-    wait_for_explanation(&ensemble, "is loading its data");
+    wait_for_explanation(&ensemble, "may have more data than the restarted master");
     end_load(&set.servers[1]);
     assert_replaced(&set, &sentinel, &old);
 }
