@@ -206,17 +206,22 @@ pub(super) fn build(staging: &Staging, choice: &Choice) -> anyhow::Result<Progra
     };
     objcopy(["--only-keep-debug", "--compress-debug-sections"], "conclave.debug")?;
     objcopy(["--strip-all", "--add-gnu-debuglink=conclave.debug"], "conclave")?;
-    let publish = |file: &str| match architecture == Architecture::NATIVE {
-        true => staging.copy(&[folder.join(file)], &staging.root.join(WORK)),
-        false => Ok(()),
-    };
-    publish("conclave")?;
-    publish("conclave.debug")?;
 
     write_completions(architecture, &folder)?;
     fs::write(folder.join(licences::FILE), licences::text(staging.root, toolchain)?)?;
-    publish(licences::FILE)?;
+    if architecture == Architecture::NATIVE {
+        for file in ["conclave", "conclave.debug", licences::FILE] {
+            replace(&folder.join(file), &staging.root.join(WORK).join(file))?;
+        }
+    }
     Ok(Program { architecture, folder })
+}
+
+/// Replaces a file in one step, because a suite may start the program meanwhile.
+fn replace(source: &Path, target: &Path) -> anyhow::Result<()> {
+    let unfinished = target.with_added_extension("unfinished");
+    let copied = fs::copy(source, &unfinished);
+    copied.and_then(|_| fs::rename(unfinished, target)).with_context(|| format!("cannot write {}", target.display()))
 }
 
 /// A server that is built already, for a package that is only tried. It gets neither symbols nor licences.

@@ -32,16 +32,15 @@ pub(crate) struct Options {
 }
 
 pub(crate) async fn run(root: PathBuf, options: Options) -> anyhow::Result<ExitCode> {
-    // The kernel no longer tells this path once a suite has rebuilt the file.
-    let xtask = std::env::current_exe()?;
+    let mut turns = Turns { root: &root, xtask: std::env::current_exe()?, packaged_commit: None };
     let named = options.suites.iter().map(|name| full_jobs_named(name)).collect::<anyhow::Result<Vec<_>>>()?.concat();
     check_machine(&named)?;
     for job in named {
-        let commit = prepare(&root, &xtask, job).await?;
-        run_and_record(&root, &xtask, job, commit).await?;
+        let commit = turns.prepare(job).await?;
+        turns.run_and_record(job, commit).await?;
     }
     if let Some(minutes) = options.minutes {
-        take_turns(&root, &xtask, u64::from(minutes) * 60).await?;
+        turns.take(u64::from(minutes) * 60).await?;
     }
 
     let record = Record::read(&root)?;
@@ -50,23 +49,75 @@ pub(crate) async fn run(root: PathBuf, options: Options) -> anyhow::Result<ExitC
     Ok(ExitCode::SUCCESS)
 }
 
-async fn take_turns(root: &Path, xtask: &Path, seconds: u64) -> anyhow::Result<()> {
-    let begin = Instant::now();
-    for (job, expected_seconds) in queue(&Record::read(root)?) {
-        let fits = || begin.elapsed().as_secs() + expected_seconds <= seconds;
-        if expected_seconds > seconds {
-            say(&format!("{} is left out: it needs --minutes {}", job.name, expected_seconds.div_ceil(60)));
-        } else if let Err(error) = check_machine(&[job]) {
-            say(&format!("{} is left out: {error}", job.name));
-        } else if fits() {
-            let commit = prepare(root, xtask, job).await?;
-            // The build of the package may have used up the time.
-            if fits() {
-                run_and_record(root, xtask, job, commit).await?;
+/// The turns of one command.
+struct Turns<'a> {
+    root: &'a Path,
+    /// The path of this program. The kernel no longer tells it once a suite has rebuilt the file.
+    xtask: PathBuf,
+    /// The commit whose package this command has built.
+    packaged_commit: Option<String>,
+}
+
+impl Turns<'_> {
+    /// Runs the jobs that have waited longest, as far as they fit into this time.
+    async fn take(&mut self, seconds: u64) -> anyhow::Result<()> {
+        let begin = Instant::now();
+        for (job, expected_seconds) in queue(&Record::read(self.root)?) {
+            let fits = || begin.elapsed().as_secs() + expected_seconds <= seconds;
+            if expected_seconds > seconds {
+                say(&format!("{} is left out: it needs --minutes {}", job.name, expected_seconds.div_ceil(60)));
+            } else if let Err(error) = check_machine(&[job]) {
+                say(&format!("{} is left out: {error}", job.name));
+            } else if fits() {
+                let commit = self.prepare(job).await?;
+                // The build of the package may have used up the time.
+                if fits() {
+                    self.run_and_record(job, commit).await?;
+                }
             }
         }
+        Ok(())
     }
-    Ok(())
+
+    /// Returns the commit of a turn, and builds its package if the job takes that. Cargo keeps the build of an unchanged program.
+    async fn prepare(&mut self, job: Job) -> anyhow::Result<String> {
+        let root = self.root;
+        let commit = git::head(root)?;
+        git::ensure_at(root, &commit, |file| file == record::FILE)?;
+        if job.suite.takes_package && self.packaged_commit.as_ref() != Some(&commit) {
+            let build = step::command(&self.xtask, &["package", "static"]);
+            ensure!(build.run_to(root, say).await?, "the package for {} cannot be built", job.name);
+            self.packaged_commit = Some(commit.clone());
+        }
+        Ok(commit)
+    }
+
+    async fn run_and_record(&self, job: Job, commit: String) -> anyhow::Result<()> {
+        let root = self.root;
+        let seed = next_seed(&Record::read(root)?, job.name);
+        let mut start = String::new();
+        step::command(Path::new("date"), &["--utc", "+%FT%R"]).run_to(root, |line| start.push_str(line)).await?;
+
+        // A command of its own leaves no process to the next suite. The record is of this commit, so no variable chooses another server.
+        let mut arguments = vec!["test", "--full", job.name];
+        if job.suite.takes_package {
+            arguments.push("--packaged");
+        }
+        say(&format!("\n{}={seed} cargo xtask {}", seed::VARIABLE, arguments.join(" ")));
+        let limited = ["--unset=CONCLAVE_BINARY", "timeout", "--verbose", LONGEST_RUN];
+        let test = step::command(Path::new("env"), &limited).and(&[&self.xtask]).and(&arguments);
+        let begin = Instant::now();
+        let has_passed = test.with(seed::VARIABLE, seed.to_string()).run_to(root, say).await?;
+
+        // After an edit, a pass says nothing about the commit. A failure is kept in any case.
+        if has_passed {
+            git::ensure_at(root, &commit, is_page)?;
+        }
+        let mut record = Record::read(root)?;
+        let seconds = begin.elapsed().as_secs();
+        record.0.insert(job.name, Run { start, commit, version: VERSION.to_owned(), seconds, seed, has_passed });
+        record.write(root)
+    }
 }
 
 /// The jobs that wait for a turn, with their expected seconds. The first one has waited longest.
@@ -88,43 +139,6 @@ fn next_seed(record: &Record, suite: &str) -> u64 {
         Some(run) if !run.has_passed => run.seed,
         _ => seed::draw(),
     }
-}
-
-/// Returns the commit of a turn, and builds its package if the job takes that. Cargo keeps the build of an unchanged program.
-async fn prepare(root: &Path, xtask: &Path, job: Job) -> anyhow::Result<String> {
-    let commit = git::head(root)?;
-    git::ensure_at(root, &commit, |file| file == record::FILE)?;
-    if job.suite.takes_package {
-        let build = step::command(xtask, &["package", "static"]);
-        ensure!(build.run_to(root, say).await?, "the package for {} cannot be built", job.name);
-    }
-    Ok(commit)
-}
-
-async fn run_and_record(root: &Path, xtask: &Path, job: Job, commit: String) -> anyhow::Result<()> {
-    let seed = next_seed(&Record::read(root)?, job.name);
-    let mut start = String::new();
-    step::command(Path::new("date"), &["--utc", "+%FT%R"]).run_to(root, |line| start.push_str(line)).await?;
-
-    // A command of its own leaves no process to the next suite. The record is of this commit, so no variable chooses another server.
-    let mut arguments = vec!["test", "--full", job.name];
-    if job.suite.takes_package {
-        arguments.push("--packaged");
-    }
-    say(&format!("\n{}={seed} cargo xtask {}", seed::VARIABLE, arguments.join(" ")));
-    let limited = ["--unset=CONCLAVE_BINARY", "timeout", "--verbose", LONGEST_RUN];
-    let test = step::command(Path::new("env"), &limited).and(&[xtask]).and(&arguments);
-    let begin = Instant::now();
-    let has_passed = test.with(seed::VARIABLE, seed.to_string()).run_to(root, say).await?;
-
-    // After an edit, a pass says nothing about the commit. A failure is kept in any case.
-    if has_passed {
-        git::ensure_at(root, &commit, is_page)?;
-    }
-    let mut record = Record::read(root)?;
-    let seconds = begin.elapsed().as_secs();
-    record.0.insert(job.name, Run { start, commit, version: VERSION.to_owned(), seconds, seed, has_passed });
-    record.write(root)
 }
 
 #[cfg(test)]
