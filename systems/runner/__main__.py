@@ -2,7 +2,9 @@
 
 import argparse
 import json
+import os
 import shutil
+import subprocess
 import sys
 import time
 
@@ -12,6 +14,10 @@ from .isolated import DEFAULT, ORIGINAL, Result
 
 RUNS = page.ROOT / "target/systems"
 PARTS = ["1/3", "2/3", "3/3"]
+
+
+def conclave_version() -> str:
+    return subprocess.check_output([os.environ["CONCLAVE_BINARY"], "--version"], text=True).split()[1]
 
 
 def run(name: str, variant: str) -> str:
@@ -28,8 +34,9 @@ def run(name: str, variant: str) -> str:
     shutil.rmtree(folder, ignore_errors=True)
     folder.mkdir(parents=True)
     result = folder / "result.json"
+    conclave = None if variant == ORIGINAL else conclave_version()
     # A failed installation or an interruption must not leave an earlier pass on the page.
-    result.write_text(json.dumps(Result(version=system.version, has_passed=False, steps=[])))
+    result.write_text(json.dumps(Result(version=system.version, conclave=conclave, has_passed=False, steps=[])))
     try:
         for package in packages:
             package.install()
@@ -38,7 +45,7 @@ def run(name: str, variant: str) -> str:
         return "failed"
     began = time.monotonic()
     has_passed, steps = isolated.run(name, variant, folder)
-    result.write_text(json.dumps(Result(version=system.version, has_passed=has_passed, steps=steps)))
+    result.write_text(json.dumps(Result(version=system.version, conclave=conclave, has_passed=has_passed, steps=steps)))
     seconds = time.monotonic() - began
     if not has_passed:
         print(f"  {seconds:4.0f} s  FAILED, the logs are in {folder}", flush=True)

@@ -26,6 +26,8 @@ LAST_STEP = "the coordinator is healthy"
 
 class Result(TypedDict):
     version: str
+    # The version of Conclave. A run on the original has none.
+    conclave: str | None
     has_passed: bool
     # The steps that the trial began.
     steps: list[str]

@@ -40,7 +40,8 @@ def update(runs: Path) -> None:
                 variants[variant] = json.loads(file.read_text())
     RESULTS.write_text(json.dumps(results, indent=2, sort_keys=True) + "\n")
     suites = tomllib.loads((SYSTEMS / "suites.toml").read_text())
-    page = with_part(PAGE.read_text(), "trials", "\n\n".join(verdicts(protocol, results) for protocol in HEADINGS))
+    tables = [verdicts(protocol, results) for protocol in HEADINGS]
+    page = with_part(PAGE.read_text(), "trials", "\n\n".join([origin(results), *tables]))
     PAGE.write_text(with_part(page, "suites", suite_results(suites)))
     reference = with_part(REFERENCE.read_text(), "steps", "\n\n".join(steps(protocol, results) for protocol in HEADINGS))
     REFERENCE.write_text(with_part(reference, "commands", suite_commands(suites)))
@@ -62,6 +63,12 @@ def systems_of(protocol: str, results: dict[str, dict[str, Result]]) -> Iterator
         system, _ = load(name)
         if system.protocol == protocol:
             yield name, system, {variant: result for variant, result in of_system.items() if result["version"] == system.version}
+
+
+def origin(results: dict[str, dict[str, Result]]) -> str:
+    """Names each version of Conclave that has a result on the page."""
+    versions = {result["conclave"] for variants in results.values() for result in variants.values()}
+    return f"Measured with Conclave {' and '.join(sorted(version for version in versions if version))}."
 
 
 def verdicts(protocol: str, results: dict[str, dict[str, Result]]) -> str:
