@@ -110,7 +110,7 @@ def suite_results(suites: dict[str, dict[str, str]]) -> str:
     pins = "".join(file.read_text() for file in sorted((ROOT / "xtask/src/pinned").glob("*.rs")))
     rows = []
     for system, suite in suites.items():
-        versions = set(re.findall(rf'(?:{suite["pin"]})[=@",( ]+(\d+(?:\.\d+)*)', pins))
+        versions = set(re.findall(rf'(?:{suite["pin"]})[=@",( ]+v?(\d+(?:\.\d+)*)', pins))
         if not versions:
             raise ValueError(f"suites.toml: xtask/src/pinned has no version behind {suite['pin']}")
         rows.append([system, ", ".join(sorted(versions)), suite["tried"]])

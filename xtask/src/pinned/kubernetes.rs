@@ -11,9 +11,7 @@ const OLDEST: [&str; 2] = ["kubernetes-server=1.34.3", "kubernetes-client=1.34.3
 
 const NODE: [&str; 3] = ["runc=1.4.1", "cni-plugins=1.3.0", "coredns=1.8.4"];
 
-/// The newest release.
-const MINOR: u32 = 37;
-const PATCH: u32 = 3;
+const NEWEST: &str = "k8s.io/kubernetes@v1.37.3";
 
 const PROGRAMS: [&str; 2] = ["k8s.io/kubernetes/cmd/kube-apiserver", "k8s.io/kubernetes/cmd/kube-controller-manager"];
 
@@ -31,10 +29,10 @@ pub(crate) fn node(root: &Path) -> anyhow::Result<PathBuf> {
 pub(crate) fn newest(root: &Path) -> anyhow::Result<PathBuf> {
     let kubectl = oldest(root)?.join("kubectl");
     let scratch = folder(root).join("kubernetes-newest");
-    let version = format!("v1.{MINOR}.{PATCH}");
-    install_once(&scratch, &version, || {
-        let manifest = format!("module scratch\n\ngo 1.26.0\n\nrequire k8s.io/kubernetes {version}\n");
-        std::fs::write(scratch.join("go.mod"), manifest + &replacements(root, &version)?)?;
+    let (module, version) = NEWEST.split_once('@').expect("the pin has a version");
+    install_once(&scratch, version, || {
+        let manifest = format!("module scratch\n\ngo 1.26.0\n\nrequire {module} {version}\n");
+        std::fs::write(scratch.join("go.mod"), manifest + &replacements(root, version)?)?;
 
         // The servers take their features' defaults from this version.
         let stamp = format!("-ldflags=-s -X k8s.io/component-base/version.gitVersion={version}");
@@ -48,11 +46,12 @@ pub(crate) fn newest(root: &Path) -> anyhow::Result<PathBuf> {
 
 /// Kubernetes takes its own libraries from a folder that its module leaves out. These lines name their published versions instead.
 fn replacements(root: &Path, version: &str) -> anyhow::Result<String> {
-    let module = format!("k8s.io/kubernetes@{version}");
-    let listed = go_tool(root).args(["list", "-m", "-f", "{{.GoMod}}", &module]).output().context("cannot start go")?;
-    ensure!(listed.status.success(), "cannot find {module}: {}", String::from_utf8_lossy(&listed.stderr));
+    let listed = go_tool(root).args(["list", "-m", "-f", "{{.GoMod}}", NEWEST]).output().context("cannot start go")?;
+    ensure!(listed.status.success(), "cannot find {NEWEST}: {}", String::from_utf8_lossy(&listed.stderr));
 
+    // The libraries of v1.37.3 have the version v0.37.3.
+    let published = version.replacen("v1.", "v0.", 1);
     let manifest = std::fs::read_to_string(String::from_utf8(listed.stdout)?.trim())?;
     let libraries = manifest.lines().filter_map(|line| Some(line.split_once(" => ./staging/")?.0.trim()));
-    Ok(libraries.map(|library| format!("replace {library} => {library} v0.{MINOR}.{PATCH}\n")).collect())
+    Ok(libraries.map(|library| format!("replace {library} => {library} {published}\n")).collect())
 }
