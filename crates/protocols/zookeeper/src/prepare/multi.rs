@@ -103,7 +103,7 @@ impl WriteContext<'_, '_> {
             Operation::Create(opcode, request) => {
                 let (kind, ttl_milliseconds) = kind_of_create(*opcode, request);
                 let path = self.create(kind, &CreateRequest { ttl_milliseconds, ..request.clone() })?;
-                reply.created(*opcode, &path, &self.stat_after_put(&path));
+                reply.created(kind, &path, &self.stat_after_put(&path));
             }
             Operation::Delete(request) => {
                 self.delete(request)?;
@@ -135,13 +135,14 @@ fn is_unreadable(operation: &Operation<'_>) -> bool {
     }
 }
 
-/// Within a transaction the real server goes by the flags, where it goes by the opcode otherwise: what they ask for is
-/// what is created.
+/// The opcode that decides the kind of the node and the form of the result. Within a transaction, the real server lets the flags
+/// of a container or of a TTL overrule the request's opcode.
 fn kind_of_create(opcode: OpCode, request: &CreateRequest<'_>) -> (OpCode, Option<i64>) {
     match Mode::from_flags(request.flags) {
         Some(Mode { ttl: true, .. }) => (opcode, request.ttl_milliseconds),
         Some(Mode { container: true, .. }) => (OpCode::CreateContainer, None),
-        _ => (OpCode::Create, None),
+        _ if opcode == OpCode::CreateTtl => (OpCode::Create, None),
+        _ => (opcode, None),
     }
 }
 

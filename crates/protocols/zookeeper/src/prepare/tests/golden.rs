@@ -5,8 +5,8 @@ use super::fixture::{
 };
 use crate::command::{Command, CommandReply};
 use crate::error::Code;
-use crate::tables::Tree;
 use crate::tables::read::ReadContext;
+use crate::tables::{Kind, Tree};
 use crate::wire::{Access, Identity, OpCode, Reader, Stat, Writer};
 
 const EPHEMERAL: i32 = 1;
@@ -150,6 +150,24 @@ fn sequence_numbers_count_creations_and_never_go_back() {
     assert_eq!((stat.children_version, stat.children, stat.children_zxid), (3, 1, fixture.zxid));
     let owner = fixture.stat("/p/s0000000001").unwrap().ephemeral_owner;
     assert_eq!(owner, session.session.0);
+}
+
+/// These follow `Op.create` of ZooKeeper 3.9.
+#[test]
+fn in_a_transaction_the_flags_of_a_creation_can_overrule_its_opcode() {
+    let (mut fixture, session) = Fixture::new();
+    let mut with_ttl = create("/ttl", 0);
+    with_ttl.long(1000);
+    let cases = [
+        (OpCode::Create, create("/flag", 4), "/flag", OpCode::Create2, Kind::Container),
+        (OpCode::CreateContainer, create("/opcode", 0), "/opcode", OpCode::Create2, Kind::Container),
+        (OpCode::CreateTtl, with_ttl, "/ttl", OpCode::Create, Kind::Plain),
+    ];
+    for (opcode, body, path, result, kind) in cases {
+        let reply = fixture.ask(session, OpCode::Multi, &multi(&[(opcode, body)])).unwrap();
+        assert_eq!(Reader::new(&reply).int(), Ok(result.number()), "{path}");
+        assert_eq!(Tree(&fixture.state).node(path).unwrap().value.kind, kind, "{path}");
+    }
 }
 
 #[test]
