@@ -7,6 +7,7 @@ import ch.qos.logback.core.AppenderBase;
 import com.netflix.appinfo.ApplicationInfoManager;
 import com.netflix.appinfo.InstanceInfo;
 import com.netflix.discovery.DiscoveryClient;
+import com.netflix.discovery.shared.transport.decorator.RedirectingEurekaHttpClient;
 import com.netflix.discovery.shared.transport.jersey3.Jersey3TransportClientFactories;
 import com.sun.net.httpserver.HttpServer;
 import java.io.BufferedReader;
@@ -23,6 +24,7 @@ import java.util.Map;
 import java.util.concurrent.ConcurrentSkipListMap;
 import java.util.concurrent.atomic.AtomicLong;
 import java.util.function.BooleanSupplier;
+import java.util.stream.Stream;
 import org.slf4j.LoggerFactory;
 import org.springframework.cloud.commons.util.InetUtils;
 import org.springframework.cloud.commons.util.InetUtilsProperties;
@@ -76,7 +78,7 @@ public class Ring {
             // A rolling deployment: the successor has another ID, and the caller knows it before the predecessor cancels.
             case "deploy" -> {
                 Instance next = start(words[1], words[1] + ":" + ids++, words[2]);
-                await(() -> INSTANCES.values().stream().allMatch(other -> other.ports(words[1]).contains(next.port())));
+                awaitListed(words[1], next);
                 synchronized (ROUNDS) {
                     stop(INSTANCES.put(words[1], next));
                 }
@@ -155,6 +157,22 @@ public class Ring {
         DRAINING.clear();
     }
 
+    /** Waits until each client lists the instance. A long wait names the clients that lack it, and the ages of their lists. */
+    private static void awaitListed(String name, Instance instance) throws InterruptedException {
+        for (int attempt = 1; ; attempt++, Thread.sleep(50)) {
+            List<String> lacking = INSTANCES.values().stream()
+                .filter(other -> !other.ports(name).contains(instance.port()))
+                .map(other -> other.id() + " (" + other.client().getLastSuccessfulRegistryFetchTimePeriod() + " ms)")
+                .toList();
+            if (lacking.isEmpty()) {
+                return;
+            }
+            if (attempt % 600 == 0) {
+                System.out.println("note: these clients lack " + instance.id() + ": " + lacking);
+            }
+        }
+    }
+
     private static void await(BooleanSupplier event) throws InterruptedException {
         while (!event.getAsBoolean()) {
             Thread.sleep(50);
@@ -196,7 +214,10 @@ public class Ring {
                 if (event.getFormattedMessage().matches(".*status code 40[13].*")) {
                     System.out.println("failure: " + event.getFormattedMessage());
                 } else if (!event.getLoggerName().endsWith("TimedSupervisorTask")) {
-                    System.out.println("note: " + event.getFormattedMessage().lines().findFirst().orElse(""));
+                    // The message of a failed request holds a whole stack trace.
+                    List<String> lines = event.getFormattedMessage().lines().toList();
+                    var causes = lines.stream().filter(line -> line.startsWith("Caused by"));
+                    System.out.println("note: " + String.join(" ", Stream.concat(lines.stream().limit(1), causes).toList()));
                 }
             }
         };
@@ -205,5 +226,7 @@ public class Ring {
         root.detachAndStopAllAppenders();
         root.setLevel(Level.WARN);
         root.addAppender(appender);
+        // Only this logger names the server and the cause of a failed request.
+        ((Logger) LoggerFactory.getLogger(RedirectingEurekaHttpClient.class)).setLevel(Level.INFO);
     }
 }
