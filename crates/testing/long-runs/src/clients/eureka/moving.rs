@@ -180,6 +180,8 @@ impl<'a> World<'a> {
             "--logging.level.root=warn",
             "--eureka.server.registry-sync-retries=1",
         ]);
+        // A change does not invalidate a list that is being rendered. By default that list would then be served for three minutes.
+        java.arg("--eureka.server.response-cache-auto-expiration-in-seconds=2");
         // Otherwise the old servers reorder their calls on a busy machine, and bring cancelled instances back at each other.
         java.args([
             "--eureka.server.peer-node-read-timeout-ms=20000",
