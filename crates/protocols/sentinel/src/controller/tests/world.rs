@@ -273,19 +273,22 @@ impl World {
     fn keeps_worse_master(&self, next: &Topology) -> bool {
         let known = &self.row.master;
         let is_accepted = next.master.address == known.address && next.master.run_id != known.run_id;
-        let has_more = |replica: &Server| {
+        let current_server = |replica: &Server| {
             let server = &self.servers[index_of(&replica.address).unwrap()];
             let follows = !server.is_dead && server.upstream.as_ref() == Some(&known.address);
             // A replica that has missed an earlier restart of the master may have more, and still lack later writes.
             let is_current = replica.is_eligible() && server.history == self.row.replication_id;
-            is_current && follows && server.has_provably_more_than(&self.servers[self.master()])
+            (is_current && follows).then_some(server)
         };
+        // A replica that lags may only have keys that clients have deleted since.
+        let best = self.row.replicas.iter().filter_map(current_server).max_by_key(|server| server.data.len());
+        let has_more = best.is_some_and(|best| best.has_provably_more_than(&self.servers[self.master()]));
         // The set has gone on without that replica, if another one has followed a run of the master that no leader saw.
         let has_gone_on = |server: &Model| {
             let had_link = !server.is_dead && !server.is_linked && server.link_lost_at.is_some();
             had_link && server.history != self.row.replication_id
         };
-        is_accepted && !self.servers.iter().any(has_gone_on) && self.row.replicas.iter().any(has_more)
+        is_accepted && !self.servers.iter().any(has_gone_on) && has_more
     }
 
     fn ask(&mut self, leader: usize, address: &Address, send: Option<(u64, &Command)>) -> Option<Reply> {

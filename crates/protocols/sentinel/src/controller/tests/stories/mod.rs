@@ -80,8 +80,8 @@ fn the_search_finds_the_price_of_fast_failover() {
     assert!(matches!(verdict, Err((Finding::KeepsLess, _))));
 }
 
-/// Each of these has failed with an earlier controller.
-const KNOWN_DEFECTS: [(&str, Outcome); 68] = [
+/// Each of these has failed with an earlier controller, or with earlier rules of the trial.
+const KNOWN_DEFECTS: [(&str, Outcome); 70] = [
     // The replica has begun to copy a master that has returned with less.
     ("rdb rdb disk-copies: lose quorum, kill 0, start 0, regain quorum", KeptMore),
     // The master loads an older file for long.
@@ -211,6 +211,13 @@ const KNOWN_DEFECTS: [(&str, Outcome); 68] = [
     (
         "rdb aof aof: cut 1, kill 1, short wait, kill 2, start 1, short wait, start 2 older, stop 0, long wait",
         Incomparable,
+    ),
+    // Clients have deleted all keys, and only a replica that lags still has some.
+    ("none none rdb: delete, cut 1, delete, delete, expire, kill 0, start 0", KeptTheSame),
+    // Only the server that one Sentinel has repointed has a copy of the last write.
+    (
+        "rdb rdb aof disk-copies: cut 1, write, kill 0, long wait, lose quorum, start 0 empty, long wait, kill 2",
+        NotRepointed,
     ),
     // One story for each further exception.
     ("aof aof slow-loads: kill 0, start 0, lose quorum, end of load, write, kill 0", RefusedBySentinel),

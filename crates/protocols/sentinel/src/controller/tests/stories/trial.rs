@@ -37,6 +37,7 @@ pub(super) enum Outcome {
     /// Without a quorum, a master returned with less data and took writes. So either choice loses some, and offsets count only bytes.
     Diverged,
     /// Without a quorum, one Sentinel still repoints a server, and a member does not. Conclave then had to promote that server.
+    /// Or Sentinel promoted it, with writes that none of Conclave's running servers had.
     NotRepointed,
     /// Both sides had kept a master that lacked these writes, and nothing showed that. Sentinel got them back by a later failover,
     /// because it compares offsets of different histories.
@@ -80,6 +81,8 @@ pub(super) struct Trial {
     lost_by_both: Vec<u64>,
     /// See [`Trial::hidden_writes`].
     hidden: Vec<u64>,
+    /// The writes that no running server had when Conclave chose a master.
+    stopped_at_choice: Vec<u64>,
     /// The writes that Conclave's new master lacked, if its link had been down for a whole slow load.
     lost_after_load: Vec<u64>,
     /// The last time at which Conclave's master took a write while there was a quorum.
@@ -104,6 +107,7 @@ impl Trial {
             diverged: Vec::new(),
             lost_by_both: Vec::new(),
             hidden: Vec::new(),
+            stopped_at_choice: Vec::new(),
             lost_after_load: Vec::new(),
             served_at: Duration::ZERO,
         };
@@ -128,6 +132,12 @@ impl Trial {
         self.conclave.take(event);
         if self.conclave.coordinator.master() != own {
             self.hidden.extend(self.hidden_writes(&before));
+            self.stopped_at_choice.extend(
+                self.conclave
+                    .lost()
+                    .into_iter()
+                    .filter(|write| before.servers.iter().all(|server| server.is_dead || !server.data.contains(write))),
+            );
             if !is_writable(&before.servers[own]) && self.has_promoted_after_slow_load(&before) {
                 self.lost_after_load.extend(self.conclave.lost());
             }
@@ -280,7 +290,10 @@ impl Trial {
         let is_diverged = |write: &u64| self.diverged.contains(write) || lost_by_sentinel.contains(write);
         let is_hidden = |write: &u64| self.hidden.contains(write) || is_lost_by_both(write);
         let is_lost_after_load = |write: &u64| self.lost_after_load.contains(write) || is_lost_by_both(write);
-        let master = self.conclave.coordinator.master();
+        let repointed = &self.sentinel.coordinator.repointed_alone;
+        let is_not_repointed = repointed.contains(&self.conclave.coordinator.master())
+            || (repointed.contains(&self.sentinel.coordinator.named_master())
+                && lost.iter().all(|write| self.stopped_at_choice.contains(write)));
         let has_same_keys = self.conclave.master().map(keys) == self.sentinel.master().map(keys);
         match lost.len().cmp(&lost_by_sentinel.len()) {
             Ordering::Less => Ok(Outcome::KeptMore),
@@ -291,9 +304,7 @@ impl Trial {
             Ordering::Greater if !lost_by_sentinel.is_empty() && erased <= lost_by_sentinel.len() => {
                 Ok(Outcome::Destroyed)
             }
-            Ordering::Greater if self.sentinel.coordinator.repointed_alone.contains(&master) => {
-                Ok(Outcome::NotRepointed)
-            }
+            Ordering::Greater if is_not_repointed => Ok(Outcome::NotRepointed),
             Ordering::Greater if lost.iter().all(is_lost_in_wait) => Ok(Outcome::WaitedInVain),
             Ordering::Greater if !lost_by_sentinel.is_empty() && lost.iter().all(is_diverged) => Ok(Outcome::Diverged),
             Ordering::Greater if lost.iter().all(is_lost_by_both) => Ok(Outcome::LostByBoth),
