@@ -150,7 +150,11 @@ impl Controller {
             let offset = Reverse(info.applied_offset());
             let is_ahead = in_step_offset.is_some_and(|other| info.applied_offset() > other);
             let behind = (reason != Reason::Planned && !is_ahead && self.gap(candidate).is_some()).then_some(offset);
-            (candidate.standing(), behind, candidate.priority, offset, without_offset, &info.run_id)
+            // A replica that can prove nothing against a restarted master must not hide one that can.
+            let is_inconclusive = reason == Reason::Restarted
+                && info.has_keys_without_offset()
+                && !self.beats_restarted_master(candidate);
+            (is_inconclusive, candidate.standing(), behind, candidate.priority, offset, without_offset, &info.run_id)
         });
         Candidates { ranked, excluded }
     }
@@ -200,9 +204,7 @@ impl Controller {
         let may_be_current = history == History::Current || (history == History::Unknown && may_have_gone_on);
 
         // Sentinel would have found no replica at that time, and would wait for its next attempt.
-        let silent_for = self.silence(&self.topology().master.address).checked_sub(self.options().down_after);
-        let overdue_for = silent_for.or(self.load_overdue_for());
-        let is_late = overdue_for.is_some_and(|time| time >= observed.ready_for(self.now()));
+        let is_late = self.health().overdue_in().is_some_and(|turn| turn <= observed.loaded_in);
         // Only the earlier leader knew when that outage began.
         let may_be_late = self.stage().has_inherited_outage && self.master_sample().is_none();
 

@@ -18,6 +18,8 @@ pub(super) struct Fault {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Health {
     fault: Option<Fault>,
+    /// The turn in which the master's time first ran out. A start that ends before the master serves does not change it.
+    overdue_in: Option<Turn>,
     /// A time after which a replica or another member still heard the master.
     progress_at: Option<Duration>,
     /// The last time at which a replica got a client's write.
@@ -33,6 +35,10 @@ impl Health {
 
     pub(super) fn fault(&self) -> Option<&Fault> {
         self.fault.as_ref()
+    }
+
+    pub(super) fn overdue_in(&self) -> Option<Turn> {
+        self.overdue_in
     }
 
     pub(super) fn progress_at(&self) -> Option<Duration> {
@@ -72,12 +78,21 @@ impl Health {
     }
 
     /// Replaces the fault by this turn's reason and evidence. A fault with the same reason keeps its first turn.
-    pub(super) fn note_fault(&mut self, found: Option<(Reason, String)>, turn: Turn, now: Duration) -> Option<&Fault> {
+    pub(super) fn note_fault(&mut self, found: Option<(Reason, String)>, turn: Turn, now: Duration) {
         let known = self.fault.take();
-        let (reason, evidence) = found?;
+        let Some((reason, evidence)) = found else { return };
         let began = known.as_ref().map_or(now, |known| known.began);
         let since = known.filter(|known| known.reason == reason).map_or(turn, |known| known.since);
-        Some(self.fault.insert(Fault { reason, evidence, since, began }))
+        self.fault = Some(Fault { reason, evidence, since, began });
+    }
+
+    /// Notes whether the master has been silent or loading for too long. Call it after [`Health::note_fault`].
+    pub(super) fn note_overdue(&mut self, is_overdue: bool, turn: Turn) {
+        if is_overdue {
+            self.overdue_in.get_or_insert(turn);
+        } else if self.fault.is_none() {
+            self.overdue_in = None;
+        }
     }
 
     /// Keeps a stall of this member from counting as silence.
@@ -88,6 +103,7 @@ impl Health {
     /// Forgets the evidence about the former master after a switch.
     pub(super) fn forget(&mut self) {
         self.fault = None;
+        self.overdue_in = None;
         self.progress_at = None;
         self.is_cut_off = false;
     }

@@ -19,7 +19,7 @@ impl Controller {
         if reason == Reason::Restarted && !self.is_master_loading() {
             return None;
         }
-        if reason == Reason::Restarted && self.load_overdue_for().is_none() {
+        if reason == Reason::Restarted && !self.is_load_overdue() {
             return Some("the master loads its data".to_owned());
         }
         if self.successor() == Some(candidate.address) {
@@ -50,14 +50,13 @@ impl Controller {
         self.restarted_master().is_some_and(|master| master.is_loading)
     }
 
-    /// The time for which the master has loaded beyond `master-reboot-down-after-period`.
+    /// Whether the master has loaded for `master-reboot-down-after-period`.
     /// As in Sentinel, that period counts from the first answer of the new process.
-    pub(super) fn load_overdue_for(&self) -> Option<Duration> {
-        if !self.is_master_loading() {
-            return None;
-        }
-        let master = self.observed(&self.topology().master.address)?;
-        self.now().checked_sub(master.process_since + self.options().load_timeout?)
+    pub(super) fn is_load_overdue(&self) -> bool {
+        let master = self.observed(&self.topology().master.address).filter(|_| self.is_master_loading());
+        master
+            .zip(self.options().load_timeout)
+            .is_some_and(|(master, limit)| self.now() >= master.process_since + limit)
     }
 
     /// A replica that still loads its own file, and may turn out to have more than the restarted master.

@@ -52,7 +52,10 @@ impl Controller {
     pub(super) fn diagnose(&mut self, elapsed: Duration) {
         self.note_new_links();
         let found = self.find_fault();
-        let Some(fault) = self.health.note_fault(found, self.turn, self.now) else { return };
+        let is_silent = self.silence(&self.topology.master.address) >= self.options.down_after;
+        self.health.note_fault(found, self.turn, self.now);
+        self.health.note_overdue(is_silent || self.is_load_overdue(), self.turn);
+        let Some(fault) = self.health.fault() else { return };
         if fault.since == self.turn {
             self.alerted_at = self.now;
         }

@@ -31,7 +31,8 @@ use std::io::Write as _;
 use self::search::{PACE, Tally};
 use self::side::Pace;
 use self::trial::Outcome::{
-    self, Diverged, Incomparable, KeptMore, KeptTheSame, LostByBoth, NotRepointed, RefusedBySentinel, WaitedInVain,
+    self, Diverged, Incomparable, KeptMore, KeptTheSame, LostByBoth, NotRepointed, Raced, RefusedBySentinel,
+    WaitedInVain,
 };
 use self::trial::{Finding, Trial};
 
@@ -47,8 +48,9 @@ fn slow_stories() -> usize {
 }
 
 fn assert_sound(tally: &Tally) {
-    assert!(tally.findings.is_empty() && !tally.outcomes.is_empty(), "{tally}");
+    // Written at once, because the message of a failure waits for the longest search.
     writeln!(std::io::stderr(), "{tally}").unwrap();
+    assert!(tally.findings.is_empty() && !tally.outcomes.is_empty(), "see the stories above");
 }
 
 #[test]
@@ -81,7 +83,7 @@ fn the_search_finds_the_price_of_fast_failover() {
 }
 
 /// Each of these has failed with an earlier controller, or with earlier rules of the trial.
-const KNOWN_DEFECTS: [(&str, Outcome); 70] = [
+const KNOWN_DEFECTS: [(&str, Outcome); 75] = [
     // The replica has begun to copy a master that has returned with less.
     ("rdb rdb disk-copies: lose quorum, kill 0, start 0, regain quorum", KeptMore),
     // The master loads an older file for long.
@@ -219,7 +221,21 @@ const KNOWN_DEFECTS: [(&str, Outcome); 70] = [
         "rdb rdb aof disk-copies: cut 1, write, kill 0, long wait, lose quorum, start 0 empty, long wait, kill 2",
         NotRepointed,
     ),
+    // The master fails again in its load, and the replica had come too late for its first outage.
+    (
+        "aof none slow-loads: kill 1, start 1 older, kill 0, end of load, start 0, kill 0, long wait, start 0",
+        KeptTheSame,
+    ),
+    // The best replica has no offset, and only an outdated one proves that the master has lost data.
+    (
+        "rdb aof rdb min-replicas: stop 2, long wait, lose quorum, kill 0, kill 1, start 0, start 1, start 2, regain quorum",
+        KeptMore,
+    ),
+    // Only Conclave's master has a replica for `min-replicas-to-write`, and both die after a write.
+    ("aof rdb rdb min-replicas: kill 0, long wait, start 0, cut 2, short wait, write, kill 0, stop 1", KeptTheSame),
     // One story for each further exception.
+    ("rdb none none: kill 1, kill 0, short wait, start 1, write, short wait, start 0, kill 2", Raced),
+    ("rdb rdb aof: stop 0, stop 1, short wait, short wait, start 0, write, stop 0", Raced),
     ("aof aof slow-loads: kill 0, start 0, lose quorum, end of load, write, kill 0", RefusedBySentinel),
     ("rdb rdb aof ttls: stop 1, short wait, short wait, kill 2, stop 0, start 1, start 2 older", Incomparable),
     (
@@ -247,10 +263,12 @@ fn the_stories_of_known_defects_end_well() {
     assert!(differences.is_empty(), "{}", differences.join("\n"));
 
     if let Ok(story) = std::env::var("CONCLAVE_STORY") {
-        let trial = Trial::of(&story.parse().unwrap(), PACE);
         let mut tally = Tally::default();
-        tally.judge(&trial);
-        writeln!(std::io::stderr(), "{}", trial.describe()).unwrap();
+        for prefers_last_server in [false, true] {
+            let trial = Trial::of(&story.parse().unwrap(), Pace { prefers_last_server, ..PACE });
+            tally.judge(&trial);
+            writeln!(std::io::stderr(), "{}", trial.describe()).unwrap();
+        }
         assert_sound(&tally);
     }
 }

@@ -48,7 +48,13 @@ pub(super) enum Outcome {
     /// The master failed again in a slow load, or before a leader saw it serve. Sentinel refused the replica, whose link had been
     /// down for the whole load, and waited. Conclave promoted it, without the writes that only the master had.
     RefusedBySentinel,
+    /// An event fell into the milliseconds of a failover, which take no time in the model of Sentinel. A replica then needed
+    /// a full copy, and the master failed during it. The story is sound with a slightly longer and a slightly shorter `down_after`.
+    Raced,
 }
+
+/// The change of `down_after` for [`Outcome::Raced`].
+const RACE: Duration = Duration::from_millis(100);
 
 /// Conclave's servers before an event in which it may choose a master.
 struct Choice {
@@ -85,6 +91,8 @@ pub(super) struct Trial {
     stopped_at_choice: Vec<u64>,
     /// The writes that Conclave's new master lacked, if its link had been down for a whole slow load.
     lost_after_load: Vec<u64>,
+    /// The writes that only Conclave's master has taken, because Sentinel's had no replica for `min-replicas-to-write`.
+    refused: Vec<u64>,
     /// The last time at which Conclave's master took a write while there was a quorum.
     served_at: Duration,
 }
@@ -109,6 +117,7 @@ impl Trial {
             hidden: Vec::new(),
             stopped_at_choice: Vec::new(),
             lost_after_load: Vec::new(),
+            refused: Vec::new(),
             served_at: Duration::ZERO,
         };
         story.events.iter().for_each(|event| trial.take(*event));
@@ -143,6 +152,8 @@ impl Trial {
             }
         }
         self.diverged.extend(self.conclave.acknowledged.difference(&earlier).filter(|_| is_diverging));
+        let is_refused = self.sentinel.master().is_some() && !self.sentinel.takes_writes();
+        self.refused.extend(self.conclave.acknowledged.difference(&earlier).filter(|_| is_refused));
 
         // Without a quorum, no coordinator can keep a replica from copying its restarted master.
         let erased = self.conclave.coordinator.servers.iter_mut().flat_map(|server| take(&mut server.erased));
@@ -224,8 +235,17 @@ impl Trial {
         }
     }
 
-    /// Judges two endings. In one, all faults end at once. In the other, the dead servers first stay away for long.
     pub(super) fn judge(&self) -> Result<Outcome, (Finding, Box<Trial>)> {
+        let is_sound = |down_after| Trial::of(&self.story, Pace { down_after, ..self.pace }).judge_endings().is_ok();
+        let shifted = [self.pace.down_after - RACE, self.pace.down_after + RACE];
+        match self.judge_endings() {
+            Err((Finding::KeepsLess, _)) if shifted.into_iter().all(is_sound) => Ok(Outcome::Raced),
+            verdict => verdict,
+        }
+    }
+
+    /// Judges two endings. In one, all faults end at once. In the other, the dead servers first stay away for long.
+    fn judge_endings(&self) -> Result<Outcome, (Finding, Box<Trial>)> {
         let mut outcome = self.clone().recover()?;
         if (0..self.story.servers.len()).any(|index| !self.story.runs(index)) {
             let mut trial = self.clone();
@@ -290,6 +310,7 @@ impl Trial {
         let is_diverged = |write: &u64| self.diverged.contains(write) || lost_by_sentinel.contains(write);
         let is_hidden = |write: &u64| self.hidden.contains(write) || is_lost_by_both(write);
         let is_lost_after_load = |write: &u64| self.lost_after_load.contains(write) || is_lost_by_both(write);
+        let is_refused = |write: &u64| self.refused.contains(write);
         let repointed = &self.sentinel.coordinator.repointed_alone;
         let is_not_repointed = repointed.contains(&self.conclave.coordinator.master())
             || (repointed.contains(&self.sentinel.coordinator.named_master())
@@ -300,7 +321,9 @@ impl Trial {
             Ordering::Equal if self.has_kept_more => Ok(Outcome::KeptMore),
             Ordering::Equal => Ok(Outcome::KeptTheSame),
             // With `min-replicas-to-write`, Sentinel's set may have refused a write that the same fault would have taken.
-            Ordering::Greater if !lost_by_sentinel.is_empty() && has_same_keys => Ok(Outcome::KeptTheSame),
+            Ordering::Greater if has_same_keys && (!lost_by_sentinel.is_empty() || lost.iter().all(is_refused)) => {
+                Ok(Outcome::KeptTheSame)
+            }
             Ordering::Greater if !lost_by_sentinel.is_empty() && erased <= lost_by_sentinel.len() => {
                 Ok(Outcome::Destroyed)
             }
