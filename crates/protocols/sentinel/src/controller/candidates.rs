@@ -93,6 +93,7 @@ impl Candidate<'_> {
 /// The result of a search for candidates.
 pub(super) struct Candidates<'a> {
     /// The best first: not outdated, then least behind, then lowest priority, then highest offset, then lowest run ID.
+    /// Those that can prove nothing against a restarted master come last.
     pub(super) ranked: Vec<Candidate<'a>>,
     excluded: Vec<(&'a Address, &'static str)>,
 }

@@ -87,10 +87,10 @@ impl Health {
     }
 
     /// Notes whether the master has been silent or loading for too long. Call it after [`Health::note_fault`].
-    pub(super) fn note_overdue(&mut self, is_overdue: bool, turn: Turn) {
+    pub(super) fn note_overdue(&mut self, is_overdue: bool, has_loaded: bool, turn: Turn) {
         if is_overdue {
             self.overdue_in.get_or_insert(turn);
-        } else if self.fault.is_none() {
+        } else if has_loaded || self.fault.is_none() {
             self.overdue_in = None;
         }
     }

@@ -52,9 +52,11 @@ impl Controller {
     pub(super) fn diagnose(&mut self, elapsed: Duration) {
         self.note_new_links();
         let found = self.find_fault();
-        let is_silent = self.silence(&self.topology.master.address) >= self.options.down_after;
+        let master = &self.topology.master.address;
+        let is_overdue = self.silence(master) >= self.options.down_after || self.is_load_overdue();
+        let has_loaded = self.observed(master).and_then(Observed::info).is_some_and(|info| !info.is_loading);
         self.health.note_fault(found, self.turn, self.now);
-        self.health.note_overdue(is_silent || self.is_load_overdue(), self.turn);
+        self.health.note_overdue(is_overdue, has_loaded, self.turn);
         let Some(fault) = self.health.fault() else { return };
         if fault.since == self.turn {
             self.alerted_at = self.now;

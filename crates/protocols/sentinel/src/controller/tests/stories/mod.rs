@@ -83,7 +83,7 @@ fn the_search_finds_the_price_of_fast_failover() {
 }
 
 /// Each of these has failed with an earlier controller, or with earlier rules of the trial.
-const KNOWN_DEFECTS: [(&str, Outcome); 75] = [
+const KNOWN_DEFECTS: [(&str, Outcome); 76] = [
     // The replica has begun to copy a master that has returned with less.
     ("rdb rdb disk-copies: lose quorum, kill 0, start 0, regain quorum", KeptMore),
     // The master loads an older file for long.
@@ -226,6 +226,8 @@ const KNOWN_DEFECTS: [(&str, Outcome); 75] = [
         "aof none slow-loads: kill 1, start 1 older, kill 0, end of load, start 0, kill 0, long wait, start 0",
         KeptTheSame,
     ),
+    // Both replicas come too late for the outage, which must not count against them once the master has returned.
+    ("none aof rdb: kill 1, write, stop 2, kill 0, short wait, short wait, start 1, start 2, start 0", KeptTheSame),
     // The best replica has no offset, and only an outdated one proves that the master has lost data.
     (
         "rdb aof rdb min-replicas: stop 2, long wait, lose quorum, kill 0, kill 1, start 0, start 1, start 2, regain quorum",
@@ -249,6 +251,13 @@ const KNOWN_DEFECTS: [(&str, Outcome); 75] = [
     ("aof none: kill 0, long wait, lose quorum, start 0 empty, long wait, kill 1", NotRepointed),
     ("aof none none min-replicas: kill 0, cut 1, start 0 older, long wait, kill 0", LostByBoth),
 ];
+
+#[test]
+fn an_outage_ends_when_the_master_serves_again() {
+    let story = "rdb rdb slow-loads: stop 1, stop 0, long wait, start 0, short wait, start 1, end of load, kill 0, \
+                 end of load, long wait";
+    assert!(Trial::of(&story.parse().unwrap(), PACE).conclave.takes_writes());
+}
 
 #[test]
 fn the_stories_of_known_defects_end_well() {

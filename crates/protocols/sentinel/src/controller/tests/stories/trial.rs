@@ -48,8 +48,8 @@ pub(super) enum Outcome {
     /// The master failed again in a slow load, or before a leader saw it serve. Sentinel refused the replica, whose link had been
     /// down for the whole load, and waited. Conclave promoted it, without the writes that only the master had.
     RefusedBySentinel,
-    /// An event fell into the milliseconds of a failover, which take no time in the model of Sentinel. A replica then needed
-    /// a full copy, and the master failed during it. The story is sound with a slightly longer and a slightly shorter `down_after`.
+    /// The story is sound with a slightly longer and with a slightly shorter `down_after`. So an event fell into the milliseconds
+    /// of a failover, which takes no time in the model of Sentinel.
     Raced,
 }
 
@@ -161,7 +161,10 @@ impl Trial {
 
         let returns = matches!(event, Event::Start(index, _) if index == own) || before.servers[own].is_loading;
         if own == self.sound_master && own != other && returns {
-            self.lost_in_wait.extend(self.conclave.lost());
+            // If Conclave has replaced that master, its choice and not its wait has cost the writes that a running server had.
+            let is_kept = self.conclave.coordinator.master() == own;
+            let lost = self.conclave.lost().into_iter();
+            self.lost_in_wait.extend(lost.filter(|write| is_kept || self.stopped_at_choice.contains(write)));
         }
 
         self.sentinel.take(event);
@@ -246,16 +249,21 @@ impl Trial {
 
     /// Judges two endings. In one, all faults end at once. In the other, the dead servers first stay away for long.
     fn judge_endings(&self) -> Result<Outcome, (Finding, Box<Trial>)> {
-        let mut outcome = self.clone().recover()?;
-        if (0..self.story.servers.len()).any(|index| !self.story.runs(index)) {
-            let mut trial = self.clone();
-            if !trial.story.has_quorum() {
-                trial.take(Event::RegainQuorum);
-            }
-            trial.take(Event::LongWait);
-            outcome = outcome.max(trial.check_roles()?.recover()?);
+        let first = self.clone().recover();
+        if (0..self.story.servers.len()).all(|index| self.story.runs(index)) {
+            return first;
         }
-        Ok(outcome)
+
+        let mut trial = self.clone();
+        if !trial.story.has_quorum() {
+            trial.take(Event::RegainQuorum);
+        }
+        trial.take(Event::LongWait);
+        match (first, trial.check_roles().and_then(Trial::recover)) {
+            // A race may excuse the first finding, but not the second.
+            (Err((Finding::KeepsLess, _)), Err(second)) if second.0 != Finding::KeepsLess => Err(second),
+            (first, second) => Ok(first?.max(second?)),
+        }
     }
 
     /// Ends all faults, and compares the data.
