@@ -32,7 +32,7 @@ pub(super) struct Sentinels {
     now: Duration,
     /// Since this time, at least two Sentinels run.
     quorum_since: Option<Duration>,
-    next_attempt: Duration,
+    pub(super) next_attempt: Duration,
     /// The servers that one Sentinel has repointed while there was no quorum.
     pub(super) repointed_alone: Vec<usize>,
 }

@@ -203,7 +203,7 @@ impl<C: Coordinator> Side<C> {
     }
 
     /// The number of the set's servers that are linked to the named master.
-    fn linked(&self) -> usize {
+    pub(super) fn linked(&self) -> usize {
         let master = Some(address(self.coordinator.named_master()));
         self.servers().iter().filter(|server| !server.is_dead && server.is_linked && server.upstream == master).count()
     }

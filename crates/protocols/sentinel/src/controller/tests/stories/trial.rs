@@ -176,6 +176,12 @@ impl Trial {
         }
         self.align_roles();
         let [own, other] = masters(self);
+
+        // After a failed attempt, Sentinel would sit out the next outage too. That keeps writes only by luck.
+        if own == other && self.conclave.takes_writes() && self.conclave.linked() > 0 {
+            self.sentinel.coordinator.next_attempt = Duration::ZERO;
+        }
+
         if own == other || self.conclave.lost().is_empty() {
             self.sound_master = own;
         }
