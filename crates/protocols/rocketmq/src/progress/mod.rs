@@ -53,6 +53,8 @@ pub(crate) struct Progress {
     has_had_route: bool,
     /// Since then the master is missing in the routes.
     unrouted_since: Option<Instant>,
+    /// An end of the master's log that its slaves in sync have not confirmed, and since when.
+    unconfirmed: Option<TimedOffset>,
 }
 
 struct Replica {
@@ -95,6 +97,8 @@ impl Progress {
         if set.master == Some(heartbeat.id) {
             let offset = heartbeat.confirm_offset.min(heartbeat.max_offset);
             self.pending.get_or_insert(TimedOffset { offset, since: now });
+            let ends = self.unconfirmed.into_iter().chain([TimedOffset { offset: heartbeat.max_offset, since: now }]);
+            self.unconfirmed = ends.filter(|_| offset >= 0).find(|end| end.offset > offset);
             if self.has_had_route && heartbeat.is_routed_master != Some(true) {
                 self.unrouted_since.get_or_insert(now);
             } else {
@@ -163,6 +167,7 @@ impl Progress {
         }
         self.master_epoch = set.master_epoch;
         self.unrouted_since = None;
+        self.unconfirmed = None;
     }
 
     /// A replica starts: its earlier heartbeats tell nothing of its log.
@@ -270,10 +275,16 @@ impl Progress {
         grown_at.zip(master).is_some_and(|(at, master)| at > master.heard_at + GROWTH_DELAY)
     }
 
-    /// Whether a slave in sync sends heartbeats, but does not get the master's messages.
+    /// Whether a slave in sync does not get the master's messages.
+    ///
+    /// If it is silent, the master's heartbeats tell that. Its lease may not, because a new leader gives each lease its full time again.
     pub(crate) fn has_stalled_slave(&self, set: &ReplicaSet, now: Instant) -> bool {
-        let since = |id: &u64| Some(self.replicas.get(id)?.target?.since);
-        set.in_sync.iter().any(|id| self.has_lasted(set, *id, since(id), now))
+        let unconfirmed_since = self.unconfirmed.map(|end| end.since);
+        let is_master_waiting = set.master.is_some_and(|master| self.has_lasted(set, master, unconfirmed_since, now));
+        set.in_sync.iter().any(|&id| match self.replicas.get(&id).filter(|_| self.hears(id, now) == Some(true)) {
+            Some(replica) => self.has_lasted(set, id, replica.target.map(|target| target.since), now),
+            None => is_master_waiting,
+        })
     }
 
     /// Whether the master sends heartbeats, but producers do not find it in the routes.

@@ -83,6 +83,22 @@ fn a_stalled_slave_is_a_problem_and_follows_if_it_has_all_acknowledged_messages(
 }
 
 #[test]
+fn a_silent_slave_is_a_problem_only_while_its_master_waits_for_it() {
+    let mut trial = Trial::new();
+    trial.run(1, &[(1, 100, 100), (2, 100, 100)]);
+    for (seconds, end, confirmed, expected) in [
+        (20, 500, 500, false),
+        (20, 700, -1, false),
+        (8, 900, 700, false),
+        (1, 1100, 700, true),
+        (1, 1100, 1100, false),
+    ] {
+        trial.run(seconds, &[(1, end, confirmed)]);
+        assert_eq!(trial.progress.has_stalled_slave(&trial.set, trial.now), expected, "{confirmed} of {end}");
+    }
+}
+
+#[test]
 fn a_slave_that_vanishes_with_its_master_does_not_follow() {
     let mut trial = Trial::new();
     trial.run(1, &[(1, 100, 100), (2, 100, 100)]);
