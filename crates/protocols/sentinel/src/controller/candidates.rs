@@ -3,7 +3,7 @@
 use std::cmp::{Reverse, min_by_key};
 use std::time::Duration;
 
-use super::{Address, Controller, Failover, Info, Link, Phase, Reason, Server};
+use super::{Address, Controller, Failover, Info, Link, Loaded, Phase, Reason, Server};
 
 /// Redis's default of `replica-priority`. A master does not report its own.
 pub(crate) const DEFAULT_PRIORITY: u32 = 100;
@@ -152,7 +152,9 @@ impl Controller {
             let is_ahead = in_step_offset.is_some_and(|other| info.applied_offset() > other);
             let behind = (reason != Reason::Planned && !is_ahead && self.gap(candidate).is_some()).then_some(offset);
             // A replica that can prove nothing against a restarted master must not hide one that can.
+            // Where only the numbers of keys decide, it proves as much as any other.
             let is_inconclusive = reason == Reason::Restarted
+                && self.restarted_master().is_some_and(|master| master.loaded != Loaded::Unknown)
                 && info.has_keys_without_offset()
                 && !self.beats_restarted_master(candidate);
             (is_inconclusive, candidate.standing(), behind, candidate.priority, offset, without_offset, &info.run_id)

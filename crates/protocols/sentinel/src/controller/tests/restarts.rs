@@ -205,6 +205,30 @@ fn a_master_without_an_offset_on_its_disk_stays_although_some_keys_have_expired(
 }
 
 #[test]
+fn the_many_keys_of_an_outdated_replica_do_not_count_beside_a_current_one() {
+    let mut world = durable(2);
+    world.servers[2].save();
+    world.kill(2);
+    world.run(seconds(10));
+
+    // Most keys have expired meanwhile. Then all servers restart, and only the outdated one has an offset.
+    let expired = world.servers[0].data.len() - world.servers[2].data.len() / 4;
+    world.is_writing = false;
+    world.leaders.clear();
+    for index in [0, 1] {
+        world.restart_from_disk(index);
+        world.servers[index].restore_history();
+        world.servers[index].deleted_keys = u64::try_from(expired).unwrap();
+    }
+    world.servers[0].loaded = Loaded::Unknown;
+    world.restart_from_snapshot(2);
+
+    world.elect();
+    world.settle();
+    assert_eq!((world.master(), world.lost()), (0, 0));
+}
+
+#[test]
 fn a_master_that_returns_with_its_data_before_the_switch_keeps_its_new_writes() {
     let mut world = durable(2);
     world.kill(0);
