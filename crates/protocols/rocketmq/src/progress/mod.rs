@@ -98,7 +98,9 @@ impl Progress {
             let offset = heartbeat.confirm_offset.min(heartbeat.max_offset);
             self.pending.get_or_insert(TimedOffset { offset, since: now });
             let ends = self.unconfirmed.into_iter().chain([TimedOffset { offset: heartbeat.max_offset, since: now }]);
-            self.unconfirmed = ends.filter(|_| offset >= 0).find(|end| end.offset > offset);
+            // A restart can shorten the master's log.
+            let is_open = |end: &TimedOffset| offset < end.offset && end.offset <= heartbeat.max_offset;
+            self.unconfirmed = ends.filter(|_| offset >= 0).find(is_open);
             if self.has_had_route && heartbeat.is_routed_master != Some(true) {
                 self.unrouted_since.get_or_insert(now);
             } else {

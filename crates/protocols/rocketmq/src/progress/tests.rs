@@ -92,6 +92,9 @@ fn a_silent_slave_is_a_problem_only_while_its_master_waits_for_it() {
         (8, 900, 700, false),
         (1, 1100, 700, true),
         (1, 1100, 1100, false),
+        (1, 1200, 1100, false),
+        // The master has restarted without the end of its log.
+        (20, 1100, 1100, false),
     ] {
         trial.run(seconds, &[(1, end, confirmed)]);
         assert_eq!(trial.progress.has_stalled_slave(&trial.set, trial.now), expected, "{confirmed} of {end}");
