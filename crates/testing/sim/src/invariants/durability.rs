@@ -59,15 +59,16 @@ pub fn leaders_have_voted_durably(id: NodeId, term: Term, view: &View) -> Verdic
 
 /// A committed entry is on the disks of a majority.
 ///
-/// A membership takes effect as soon as it is appended. So the majority may be of either of `memberships`: the last
-/// committed one, or the newest one in the log of the member that reports the commit.
+/// A membership takes effect as soon as it is appended. So the majority may be of any of `memberships`: the last
+/// committed one, the one at the new commit index, or the newest one in the log of the member that reports the commit.
+/// The last two differ if a leader begins the next change in the turn that commits one.
 ///
 /// # Errors
 /// The invariant is violated.
 pub fn committed_means_durable_on_a_majority(
     entry: LogId,
     views: &BTreeMap<NodeId, View>,
-    memberships: [&Membership; 2],
+    memberships: [&Membership; 3],
 ) -> Verdict {
     let holds = |id: &NodeId| views.get(id).is_some_and(|view| view.acknowledged(entry));
     let majority = |voters: &BTreeSet<NodeId>| voters.iter().filter(|id| holds(id)).count() > voters.len() / 2;

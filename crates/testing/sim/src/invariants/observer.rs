@@ -371,14 +371,19 @@ impl Observer {
         // A leader can drop an entry from memory in the turn that commits it. Its log on disk still has the entry.
         let undecided = self.views[&id].entries_after(self.ledger.last());
         let dropped = undecided.take_while(|(index, _)| *index <= raft.held_from());
-        for (index, entry) in dropped.chain(raft.entries_after(before)).take_while(|(index, _)| *index <= commit) {
+        let entries: Vec<_> =
+            dropped.chain(raft.entries_after(before)).take_while(|(index, _)| *index <= commit).collect();
+        let at_commit = entries.iter().rev().find_map(|(_, entry)| entry.body.membership());
+
+        for (index, entry) in entries {
             if index <= self.ledger.last() {
                 consensus::committed_entries_never_change(id, entry, index, &self.ledger)?;
                 continue;
             }
             assert!(index == self.ledger.last().next(), "the observer sees every committed entry, in order");
             let entry_id = LogId::new(entry.term, index);
-            let memberships = [self.ledger.membership(), raft.membership()];
+            let earlier = self.ledger.membership();
+            let memberships = [earlier, at_commit.unwrap_or(earlier), raft.membership()];
             durability::committed_means_durable_on_a_majority(entry_id, &self.views, memberships)?;
             let proposed = self.entries.get(&entry_id).map_or(0, |seen| seen.at);
             entry_effects.extend(self.ledger.decide(entry, term)?.into_iter().map(|effect| (proposed, effect)));

@@ -84,6 +84,12 @@ fn an_entry_that_leaves_memory_in_the_turn_of_its_commit_reaches_the_ledger() {
     passes(27);
 }
 
+/// In one turn, this seed's leader commits the removal of a member without its own disk, and begins the next removal.
+#[test]
+fn a_membership_that_is_replaced_in_the_turn_of_its_commit_decides_that_commit() {
+    run(692_829_813, Settings::default()).unwrap();
+}
+
 /// When this seed's faults end, a snapshot of 4 MB has just started on a slow connection.
 #[test]
 fn no_transfer_is_slow_after_the_faults() {
