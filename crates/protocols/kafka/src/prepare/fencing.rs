@@ -110,8 +110,10 @@ impl Decision<'_, '_> {
         let is_lost = |partition: &PartitionRecord| {
             partition.replicas.contains(&broker) && directories.contains(&directory_of(partition, broker))
         };
-        let is_led = |partition: &PartitionRecord| partition.leader == broker && is_lost(partition);
-        self.move_partitions(Walk::MoveLeadersOfDirectories, leaving(broker), is_led)?;
+        // The second walk visits these again. After an election from outside the in-sync set, that would end a reassignment.
+        let has_successor =
+            |partition: &PartitionRecord| partition.leader == broker && partition.isr.len() > 1 && is_lost(partition);
+        self.move_partitions(Walk::MoveLeadersOfDirectories, leaving(broker), has_successor)?;
         self.move_partitions(Walk::LeaveDirectories, leaving(broker), is_lost)
     }
 

@@ -3,7 +3,7 @@
 use super::*;
 use crate::tables::{PARTITIONS, QUORUM, Quorum, row_value};
 use crate::testing::invariants;
-use crate::testing::requests::{configure, elect, plan_topic};
+use crate::testing::requests::{configure, elect, plan_topic, reassign};
 
 /// The cost of a step: about 25 changed partitions.
 const BUDGET: u64 = 200;
@@ -308,4 +308,14 @@ fn elections_between_the_steps_leave_no_leader_in_a_failed_directory() {
         leader.command(&Command::Tick);
     }
     assert_eq!(leader.count(|partition| partition.leader == NO_LEADER), 300);
+}
+
+#[test]
+fn an_unclean_election_after_a_failed_directory_ends_no_reassignment() {
+    let mut leader = three_brokers();
+    let topic = leader.create("orders", &[1], &[("unclean.leader.election.enable", "true")]);
+    leader.ask(&reassign("orders", 0, Some(&[2])));
+    leader.ask(&leader.beat(1, false).with_offline_log_dirs(vec![directory(1)]));
+    let partition = leader.partition(topic);
+    assert_eq!((partition.leader, partition.removing_replicas), (2, vec![1]));
 }
