@@ -18,6 +18,14 @@ pub(super) struct Effect {
     pub(super) records: Vec<String>,
 }
 
+impl Effect {
+    /// Whether the other effect is the same, apart from changes of partitions.
+    pub(super) fn differs_only_in_partitions(&self, other: &Effect) -> bool {
+        let counts = |record: &&String| !record.starts_with("PartitionChange");
+        self.answer == other.answer && self.records.iter().filter(counts).eq(other.records.iter().filter(counts))
+    }
+}
+
 impl fmt::Display for Effect {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(formatter, "{}", self.answer)?;

@@ -38,6 +38,9 @@ pub const RESIGNED: &str = "Kafka's own controller fails";
 /// A difference on purpose, which `docs/reference/kafka.md` lists. The partitions of both sides differ from then on.
 const KEEPS_REMOVED: &str = "a removed replica stays eligible as leader";
 
+/// A listed difference too. Kafka may then elect an unclean leader earlier than Conclave, and so another one.
+const KEEPS_CLEARED: &str = "Kafka changes partitions in which the broker is no longer eligible as leader";
+
 /// Errors on the way to a side end the comparison.
 pub type OracleResult<T> = Result<T, String>;
 
@@ -64,15 +67,17 @@ pub fn compare(other: impl Side, seed: u64, steps: usize) -> OracleResult<Compar
     let mut ours = Player::new(OurController::new(seed));
     let mut told = Vec::new();
     for (number, step) in draw(seed, steps).iter().enumerate() {
+        let ended = |why: &str| Compared { steps: number, early_end: Some(format!("step {number}, {step:?}: {why}")) };
         let expected = match theirs.play(number, step) {
-            Err(error) if error == RESIGNED || error == KEEPS_REMOVED => {
-                return Ok(Compared { steps: number, early_end: Some(format!("step {number}, {step:?}: {error}")) });
-            }
+            Err(error) if error == RESIGNED || error == KEEPS_REMOVED => return Ok(ended(&error)),
             expected => expected?,
         };
         let seen = ours.play(number, step)?;
         told.push(format!("{number:>4} {step:?}: {}", expected.answer));
         if expected != seen {
+            if theirs.meets_stale_eligible(step) && expected.differs_only_in_partitions(&seen) {
+                return Ok(ended(KEEPS_CLEARED));
+            }
             let before = told[told.len().saturating_sub(12)..].join("\n");
             return Err(format!(
                 "step {number}, {step:?}\n\nbefore it:\n{before}\n\nKafka:    {expected}\nConclave: {seen}"

@@ -16,6 +16,7 @@ use super::side::{ANONYMOUS, Side, ask};
 use super::steps::{alter_partition, assign_directory, directories, registration_of};
 use super::{CONTROLLER_TIMEOUT, KEEPS_REMOVED, OracleResult, POLL, RESIGNED, UNEXPECTED};
 use crate::prepare::replay;
+use crate::records::Record;
 use crate::tables::{ELIGIBLE_REPLICAS, SPECS, Tables};
 use crate::testing::{heartbeat, invariants};
 
@@ -33,13 +34,16 @@ pub(super) struct Player<S> {
     /// Topics that went without an in-sync replica. Kafka's controller forgets to take them from the lists of its directories, and
     /// fails when one of these is lost.
     has_stale_directories: bool,
+    /// Brokers that were eligible as leaders when `min.insync.replicas` changed. Kafka's controller keeps them in its lists.
+    stale_eligible: BTreeSet<i32>,
 }
 
 impl<S: Side> Player<S> {
     pub(super) fn new(side: S) -> Player<S> {
         let living = BTreeMap::new();
         let gone = BTreeMap::new();
-        Player { side, tables: State::new(&SPECS), living, gone, has_stale_directories: false }
+        let stale_eligible = BTreeSet::new();
+        Player { side, tables: State::new(&SPECS), living, gone, has_stale_directories: false, stale_eligible }
     }
 
     pub(super) fn tables(&self) -> Tables<'_> {
@@ -56,6 +60,11 @@ impl<S: Side> Player<S> {
         let before = self.tables.clone();
         for record in records_of(self.side.batches()?.into_iter())? {
             records.extend(text(record.clone(), self.tables()));
+            if matches!(record, Record::ClearElr(_)) {
+                let partitions = Tables(&self.tables).partitions_under(&[]);
+                let eligible = partitions.filter_map(|partition| partition.eligible_leader_replicas);
+                self.stale_eligible.extend(eligible.flatten());
+            }
             let mut transaction = self.tables.begin(0);
             let replayed = replay(&mut transaction, record);
             transaction.finish();
@@ -78,6 +87,11 @@ impl<S: Side> Player<S> {
         }
         self.note_lost_topics(Tables(&before));
         Ok(Effect { answer, records })
+    }
+
+    /// Whether Kafka's controller may look for leaders of partitions in which the step's broker is no longer eligible.
+    pub(super) fn meets_stale_eligible(&self, step: &Step) -> bool {
+        matches!(step, Step::Start { broker, .. } | Step::Unregister { broker } if self.stale_eligible.contains(broker))
     }
 
     fn note_lost_topics(&mut self, before: Tables<'_>) {
