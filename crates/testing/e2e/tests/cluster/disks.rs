@@ -79,9 +79,11 @@ async fn damage_at_rest_is_found_while_the_member_runs_and_outlived() {
     let snapshot = files(&member, "snapshots", "snapshot-").pop().unwrap();
     flip(&snapshot, std::fs::metadata(&snapshot).unwrap().len() / 2);
     wait_for_words("the diary", || diary(&member), &[name(&snapshot), "at byte", "a fresh snapshot replaces it"]);
-    // Only once the other one is there the member has everything on its own disk again.
-    let since = || diary(&member).split("a fresh snapshot replaces it").nth(1).unwrap_or_default().to_owned();
-    wait_for_words("the diary since then", since, &["has written a snapshot"]);
+    // Only the status tells that the member has an intact one again. The diary leaves out the third snapshot of a series.
+    admin::ask_until(&member.admin, "an intact snapshot", |status| {
+        status["scrub"]["found"] == 2 && status["scrub"]["damaged"].as_array().is_some_and(Vec::is_empty)
+    })
+    .unwrap();
     load.advance(20).await.unwrap();
     let promised = load.stop().await.unwrap();
 
