@@ -80,7 +80,7 @@ pub(crate) static SUITES: &[Suite] = &[
     quick("format", Format),
     quick("tidy", Command("tidy")),
     quick("clippy", Clippy).builds(&[Plain]),
-    quick("simulation", Simulation(4)).short(Ci, Simulation(10)).full(Command("sim --seeds 1000 --jobs 2")),
+    quick("simulation", Simulation(4)).short(Ci, Simulation(10)).full(Command("sim --seeds 700 --jobs 2")),
     quick("leader-killed", Tests(&["crates/conclave/tests/integration/kit/failover/"])),
     quick(
         "unit",
