@@ -208,8 +208,8 @@ impl Controller {
 
         // Sentinel would have found no replica at that time, and would wait for its next attempt.
         let is_late = self.health().overdue_in().is_some_and(|turn| turn <= observed.loaded_in);
-        // Only the earlier leader knew when that outage began.
-        let may_be_late = self.stage().has_inherited_outage && self.master_sample().is_none();
+        // Only the earlier leader knew when that outage began. Neither matters once the master is back with its data.
+        let may_be_late = self.stage().has_inherited_outage && self.master_sample().is_none() && !is_compared;
 
         // A defect ranks a candidate last, and a flaw excludes it. A full copy is neither: a replica keeps its data until it
         // loads the copy, and a promotion ends the transfer.

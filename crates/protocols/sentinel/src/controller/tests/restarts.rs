@@ -206,26 +206,33 @@ fn a_master_without_an_offset_on_its_disk_stays_although_some_keys_have_expired(
 
 #[test]
 fn the_many_keys_of_an_outdated_replica_do_not_count_beside_a_current_one() {
-    let mut world = durable(2);
-    world.servers[2].save();
-    world.kill(2);
-    world.run(seconds(10));
+    for has_leader_seen_the_stop in [false, true] {
+        let mut world = durable(2);
+        world.servers[2].save();
+        world.kill(2);
+        world.run(seconds(10));
 
-    // Most keys have expired meanwhile. Then all servers restart, and only the outdated one has an offset.
-    let expired = world.servers[0].data.len() - world.servers[2].data.len() / 4;
-    world.is_writing = false;
-    world.leaders.clear();
-    for index in [0, 1] {
-        world.restart_from_disk(index);
-        world.servers[index].restore_history();
-        world.servers[index].deleted_keys = u64::try_from(expired).unwrap();
+        // Most keys have expired meanwhile. Then all servers restart, and only the outdated one has an offset.
+        let expired = world.servers[0].data.len() - world.servers[2].data.len() / 4;
+        world.is_writing = false;
+        if has_leader_seen_the_stop {
+            world.kill(0);
+            world.kill(1);
+            world.until(seconds(10), |world| world.row.master.is_down);
+        }
+        world.leaders.clear();
+        for index in [0, 1] {
+            world.restart_from_disk(index);
+            world.servers[index].restore_history();
+            world.servers[index].deleted_keys = u64::try_from(expired).unwrap();
+        }
+        world.servers[0].loaded = Loaded::Unknown;
+        world.restart_from_snapshot(2);
+
+        world.elect();
+        world.settle();
+        assert_eq!((world.master(), world.lost()), (0, 0), "{has_leader_seen_the_stop}");
     }
-    world.servers[0].loaded = Loaded::Unknown;
-    world.restart_from_snapshot(2);
-
-    world.elect();
-    world.settle();
-    assert_eq!((world.master(), world.lost()), (0, 0));
 }
 
 #[test]
