@@ -148,6 +148,8 @@ impl Progress {
         let earlier = before.and_then(|before| before.target);
         let master = set.master.and_then(|master| self.replicas.get(&master));
         let newest = master.map(|master| TimedOffset { offset: master.last.max_offset, since: now });
+        // A restart can shorten the master's log.
+        let earlier = earlier.filter(|target| newest.is_none_or(|end| target.offset <= end.offset));
         replica.target = [earlier, newest].into_iter().flatten().find(|target| target.offset > max_offset);
         replica
     }

@@ -83,6 +83,15 @@ fn a_stalled_slave_is_a_problem_and_follows_if_it_has_all_acknowledged_messages(
 }
 
 #[test]
+fn a_slave_need_not_reach_an_end_that_a_restart_of_its_master_has_cut_off() {
+    let mut trial = Trial::new();
+    trial.run(1, &[(1, 1200, 1100), (2, 1100, 1100)]);
+    trial.progress.forget(1);
+    trial.run(20, &[(1, 1100, 1100), (2, 1100, 1100)]);
+    assert!(!trial.progress.has_stalled_slave(&trial.set, trial.now));
+}
+
+#[test]
 fn a_silent_slave_is_a_problem_only_while_its_master_waits_for_it() {
     let mut trial = Trial::new();
     trial.run(1, &[(1, 100, 100), (2, 100, 100)]);
