@@ -102,7 +102,8 @@ fn configured(program: &Path, data: &Path) -> anyhow::Result<Vec<Configured>> {
     configured.collect()
 }
 
-/// Two members have the counter, and a third one has not: additions are refused. Once it has, the counter works.
+/// Two members have the counter, and a third one has not: additions are refused. Once it has, and the upgrade is finished,
+/// the counter works.
 fn check_ensemble(members: &[Configured], program: &Path, without: &Path) -> anyhow::Result<()> {
     let [first, second, third] = members else { bail!("{} members instead of 3", members.len()) };
     let certificate = enable_tls(&first.configuration)?;
@@ -121,7 +122,12 @@ fn check_ensemble(members: &[Configured], program: &Path, without: &Path) -> any
     old.stop();
     let _third = MemberProcess::serve(&mut Command::new(program), &third.configuration);
     // The leader has yet to hear of the third member's new program.
-    let total = ask_while(&mut adder, "add visits 3", "error: not applied")?;
+    let total = Wait::new("the finished upgrade").until(|| {
+        output(program, &["upgrade", "finish", "--admin", &first.admin])?;
+        let answer = adder.ask("add visits 3")?;
+        ensure!(!answer.contains("error: not applied"), "add gave {answer}");
+        Ok(answer)
+    })?;
     ensure!(total == "3", "the total is {total}, not 3");
     let heard = watcher.hear()?;
     ensure!(heard == "changed visits 3", "the watcher heard {heard:?}");
