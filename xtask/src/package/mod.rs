@@ -34,8 +34,16 @@ const CHART: &str = concat!("conclave-", env!("CARGO_PKG_VERSION"), ".tgz");
 const CHECKSUMS: &str = "SHA256SUMS";
 
 /// The files from which the program is built, as git's pathspecs. The program contains its date, so another date means another build.
-const SOURCES: [&str; 7] =
-    ["Cargo.toml", "Cargo.lock", "crates", NAME_LOOKUP, ":!crates/testing", ":!*/tests/*", ":!*.md"];
+const SOURCES: [&str; 8] = [
+    "Cargo.toml",
+    "Cargo.lock",
+    "crates",
+    NAME_LOOKUP,
+    ":!crates/protocols/example-protocol",
+    ":!crates/testing",
+    ":!*/tests/*",
+    ":!*.md",
+];
 
 /// The ways to install the program.
 #[derive(Subcommand)]
