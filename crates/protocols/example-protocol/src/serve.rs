@@ -1,5 +1,6 @@
 //! The connections of clients: lines in, lines out. Decides nothing: changes go to the leader, wherever it is.
 
+use std::pin::pin;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 
@@ -108,6 +109,9 @@ impl Client {
                 self.framed.connection.meter.count_requests(1);
                 let answer = self.answer(&String::from_utf8_lossy(&line)).await?;
                 self.say(answer).await?;
+                if !self.member.may_serve_next_request() {
+                    return Ok(());
+                }
                 continue;
             }
             tokio::select! {
@@ -174,7 +178,9 @@ impl Client {
     async fn submit(&mut self, kind: Kind, name: &str) -> Result<(String, Arc<View>), Failure> {
         let operation = node::Operation::new("change").on(name);
         let audit = Audit::of(audit::Kind::Write, &self.member).named(&operation);
-        let reply = self.member.submit(PROTOCOL, StreamId::NONE, kind.request(name)).named(operation).await;
+        let pending = pin!(self.member.submit(PROTOCOL, StreamId::NONE, kind.request(name)).named(operation));
+        // If the client gives up, its change must not wait for the next leader.
+        let reply = self.framed.connection.watch_during(pending, &self.member).await;
         audit.decided(&reply, |reply| !reply.bytes.starts_with(b"error:"));
         reply.map(|reply| (String::from_utf8_lossy(&reply.bytes).into_owned(), reply.view))
     }
