@@ -56,6 +56,23 @@ tests:
         exp_samples:
           - { labels: '{alertname="ConclaveMemberDown"}', value: 1 }
           - { labels: '{alertname="ConclavePeerDisconnected"}', value: 1 }
+  - name: a follower that is behind raises its alert only if it is connected at times
+    interval: 1m
+    input_series:
+      - series: 'conclave_peer_entries_behind{job="conclave", instance="m1", member="dead"}'
+        values: 20000x30
+      - series: 'conclave_peer_connected{job="conclave", instance="m1", member="dead"}'
+        values: 1 0x29
+      - series: 'conclave_peer_entries_behind{job="conclave", instance="m1", member="unsteady"}'
+        values: 20000x30
+      - series: 'conclave_peer_connected{job="conclave", instance="m1", member="unsteady"}'
+        values: 1x5 0x1 1x5 0x1 1x14
+    promql_expr_test:
+      - expr: count by (alertname, member) (count_over_time(ALERTS{alertstate="firing"}[3h]))
+        eval_time: 25m
+        exp_samples:
+          - { labels: '{alertname="ConclavePeerDisconnected", member="dead"}', value: 1 }
+          - { labels: '{alertname="ConclaveFollowerBehind", member="unsteady"}', value: 1 }
   - name: all members stay down
     interval: 1m
     input_series:

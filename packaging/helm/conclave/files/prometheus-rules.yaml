@@ -88,7 +88,8 @@ groups:
           summary: One in 100 log writes of {{ $labels.instance }} takes {{ $value | humanizeDuration }} or longer
           action: Move other programs off the disk, or use a faster one.
       - alert: ConclaveFollowerBehind
-        expr: conclave_peer_entries_behind > 10000
+        # A member that is gone has its own alerts.
+        expr: conclave_peer_entries_behind > 10000 and max_over_time(conclave_peer_connected[5m]) == 1
         for: 15m
         labels: { severity: warning }
         annotations:
