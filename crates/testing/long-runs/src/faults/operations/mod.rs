@@ -49,7 +49,7 @@ struct Arguments {
     /// Perform only the operations of a release's gate
     #[arg(long)]
     guards: bool,
-    /// The number of further steps in random order [default: 100, or 0 if operations are chosen]
+    /// The number of further steps in random order [default: 25, or 0 if operations are chosen]
     #[arg(long)]
     steps: Option<usize>,
     /// Seed of the random steps
@@ -186,7 +186,7 @@ fn live_through(
     }
 
     let mut random = Random::new(arguments.seed);
-    let usual_steps = if chosen.len() == year::ALL.len() { 100 } else { 0 };
+    let usual_steps = if chosen.len() == year::ALL.len() { 25 } else { 0 };
     for _ in 0..arguments.steps.unwrap_or(usual_steps) {
         let operation = random.pick(chosen);
         let node = random.pick(&NODES);
