@@ -242,13 +242,23 @@ public class Features {
         await("a new match after the restarts", true, () -> watchedConfigs.contains("route-late"));
         await("a removed match after the restarts", false, () -> watchedConfigs.contains("route-1"));
         await("a new service after the restarts", true, () -> watchedServices.contains("store-late"));
-        await("the provider's connection", "UP", provider::getServerStatus);
+        await("the provider's connection", true, this::registerMarker);
         // The client repeats its registrations in the background, and would overwrite a smaller batch with the old one.
-        provider.registerInstance("marker", GROUP, "127.0.0.1", 8000);
         await("the repeated batch", true, () -> publishers("workers").stream().anyMatch(publishers("marker")::contains));
         expect("the batch after the restarts", "8001,8003", workers.get());
         provider.batchDeregisterInstance("workers", GROUP, instances(8001));
         await("a smaller batch after the restarts", "8003", workers::get);
+    }
+
+    /** False while the provider has no connection. Its `getServerStatus` cannot tell that: it is `UP` if any member answers over HTTP. */
+    private boolean registerMarker() throws NacosException {
+        try {
+            provider.registerInstance("marker", GROUP, "127.0.0.1", 8000);
+            return true;
+        } catch (NacosException error) {
+            expect("a registration: " + error, NacosException.CLIENT_DISCONNECT, error.getErrCode());
+            return false;
+        }
     }
 
     private List<String> publishers(String service) throws Exception {
