@@ -107,14 +107,20 @@ impl Servers {
     pub(super) fn isolate(&self, isolated: Option<usize>) -> anyhow::Result<()> {
         write_users(self.folder.path(), self.set.servers.len(), isolated)?;
         for (index, server) in self.set.servers.iter().enumerate().filter(|(_, server)| server.pid().is_some()) {
-            let mut client = server.client()?;
-            // ACL LOAD would close the other links too.
-            for other in 0..=self.set.servers.len() {
-                let user = format!("s{other}");
-                client.ok(&["ACL", "SETUSER", &user, access(index, other, isolated)])?;
-                if access(index, other, isolated) == "off" {
-                    client.ok(&["CLIENT", "KILL", "USER", &user])?;
-                }
+            // Both coordinators close a server's clients when they change its role.
+            Wait::new("the new rights").until(|| self.set_rights(index, server, isolated))?;
+        }
+        Ok(())
+    }
+
+    /// ACL LOAD would close the other links too.
+    fn set_rights(&self, index: usize, server: &Server, isolated: Option<usize>) -> anyhow::Result<()> {
+        let mut client = server.client()?;
+        for other in 0..=self.set.servers.len() {
+            let user = format!("s{other}");
+            client.ok(&["ACL", "SETUSER", &user, access(index, other, isolated)])?;
+            if access(index, other, isolated) == "off" {
+                client.ok(&["CLIENT", "KILL", "USER", &user])?;
             }
         }
         Ok(())
