@@ -83,7 +83,7 @@ fn the_search_finds_the_price_of_fast_failover() {
 }
 
 /// Each of these has failed with an earlier controller, or with earlier rules of the trial.
-const KNOWN_DEFECTS: [(&str, Outcome); 77] = [
+const KNOWN_DEFECTS: [(&str, Outcome); 79] = [
     // The replica has begun to copy a master that has returned with less.
     ("rdb rdb disk-copies: lose quorum, kill 0, start 0, regain quorum", KeptMore),
     // The master loads an older file for long.
@@ -237,6 +237,16 @@ const KNOWN_DEFECTS: [(&str, Outcome); 77] = [
     ("aof rdb rdb min-replicas: kill 0, long wait, start 0, cut 2, short wait, write, kill 0, stop 1", KeptTheSame),
     // Sentinel still pauses after an earlier outage, although the master has had a replica since.
     ("rdb none rdb: stop 2, kill 1, kill 0, long wait, start 0, start 1 older, cut 1, write, stop 0", KeptTheSame),
+    // Two replicas have the same offset in different histories, and Sentinel draws the better one.
+    (
+        "aof none rdb scripts: lose quorum, kill 0, start 0, stop 2, short wait, write, write, write, start 2 older, kill 0, regain quorum, long wait",
+        Incomparable,
+    ),
+    // Sentinel has promoted a replica while a new leader still waits. Then the quorum is lost, and the empty master takes a write.
+    (
+        "none rdb rdb min-replicas: kill 0, short wait, short wait, new leader, stop 1, lose quorum, start 0, long wait, write, start 1, regain quorum",
+        WaitedInVain,
+    ),
     // One story for each further exception.
     ("rdb none none: kill 1, kill 0, short wait, start 1, write, short wait, start 0, kill 2", Raced),
     ("rdb rdb aof: stop 0, stop 1, short wait, short wait, start 0, write, stop 0", Raced),

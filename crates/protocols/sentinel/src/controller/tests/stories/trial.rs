@@ -32,7 +32,7 @@ pub(super) enum Outcome {
     /// Both sides have lost writes. The story's own faults have destroyed each copy of those that Conclave has lost beyond Sentinel's.
     Destroyed,
     /// Sentinel had promoted a replica while Conclave still waited. Then the master returned with a worse disk, and nothing
-    /// showed that. Or a further fault left no running server with these writes.
+    /// showed that, or it took writes without a quorum. Or a further fault left no running server with these writes.
     WaitedInVain,
     /// Without a quorum, a master returned with less data and took writes. So either choice loses some, and offsets count only bytes.
     Diverged,
@@ -43,7 +43,8 @@ pub(super) enum Outcome {
     /// because it compares offsets of different histories.
     LostByBoth,
     /// Nothing showed which replica had more. One had loaded an append-only file. Or they had different histories after a run of
-    /// the master that no leader saw, and Conclave took the one that had not restarted.
+    /// the master that no leader saw. Conclave then took the one that had not restarted, or their offsets were equal, so that
+    /// Sentinel chose by run ID.
     Incomparable,
     /// The master failed again in a slow load, or before a leader saw it serve. Sentinel refused the replica, whose link had been
     /// down for the whole load, and waited. Conclave promoted it, without the writes that only the master had.
@@ -77,7 +78,7 @@ pub(super) struct Trial {
     erased: Vec<u64>,
     /// The last master that both sides have named, or that Conclave has promoted without a loss.
     sound_master: usize,
-    /// The writes that this master lacked when it returned, after only Sentinel had replaced it.
+    /// The writes that this master lacked when it returned, after only Sentinel had replaced it, and those that it then took without a quorum.
     lost_in_wait: Vec<u64>,
     /// The writes that no running server had, from a time when only Conclave's set had no master until it had one again.
     out_of_reach: Vec<u64>,
@@ -151,7 +152,11 @@ impl Trial {
                 self.lost_after_load.extend(self.conclave.lost());
             }
         }
-        self.diverged.extend(self.conclave.acknowledged.difference(&earlier).filter(|_| is_diverging));
+        let diverged = self.conclave.acknowledged.difference(&earlier).filter(|_| is_diverging);
+        self.diverged.extend(diverged.clone());
+        if own != other && !self.lost_in_wait.is_empty() {
+            self.lost_in_wait.extend(diverged);
+        }
         let is_refused = self.sentinel.master().is_some() && !self.sentinel.takes_writes();
         self.refused.extend(self.conclave.acknowledged.difference(&earlier).filter(|_| is_refused));
 
@@ -201,9 +206,10 @@ impl Trial {
         let was_linked = chosen.link_lost_at.is_some();
         let is_lagging = |server: &Model| before.lagging.contains(&server.run_id);
         let is_incomparable = |holder: &Model| {
+            let has_other_history = before.is_history_unseen && holder.history != chosen.history;
             has_offset(holder) != has_offset(chosen)
                 || (!has_offset(holder) && is_lagging(holder) && !is_lagging(chosen))
-                || (before.is_history_unseen && was_linked && holder.history != chosen.history)
+                || (has_other_history && (was_linked || holder.offset() == chosen.offset()))
         };
         let is_hidden = |write: &u64| {
             let mut holders = before.servers.iter().filter(|server| !server.is_dead && server.data.contains(write));
