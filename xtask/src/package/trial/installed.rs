@@ -25,9 +25,11 @@ const UNIT: &str = "/lib/systemd/system/conclave.service";
 const CONFIGURATION: &str = "/etc/conclave/conclave.toml";
 
 /// The member whose backup is restored. It is known by a host name, which the static program must resolve.
+/// That name is no loopback address, so by default the member would give its backup only to an account.
 const OLD_MEMBER: &str = r#"ensemble = "old"
 member = "old"
 data = "old"
+admin.anonymous_role = "operator"
 members = [{ id = 1, name = "old", peer = "old.test:7271", etcd = "old.test:2379", admin = "old.test:7281" }]
 "#;
 
