@@ -78,8 +78,10 @@ pub(super) struct Trial {
     erased: Vec<u64>,
     /// The last master that both sides have named, or that Conclave has promoted without a loss.
     sound_master: usize,
-    /// The writes that this master lacked when it returned, after only Sentinel had replaced it, and those that it then took without a quorum.
+    /// The writes that this master lacked when it returned, after only Sentinel had replaced it.
     lost_in_wait: Vec<u64>,
+    /// The writes that it then took without a quorum. A sound choice keeps either these or the former ones.
+    taken_after_wait: Vec<u64>,
     /// The writes that no running server had, from a time when only Conclave's set had no master until it had one again.
     out_of_reach: Vec<u64>,
     /// The writes that a master has taken without a quorum, while it lacked earlier ones.
@@ -112,6 +114,7 @@ impl Trial {
             erased: Vec::new(),
             sound_master: 0,
             lost_in_wait: Vec::new(),
+            taken_after_wait: Vec::new(),
             out_of_reach: Vec::new(),
             diverged: Vec::new(),
             lost_by_both: Vec::new(),
@@ -155,7 +158,7 @@ impl Trial {
         let diverged = self.conclave.acknowledged.difference(&earlier).filter(|_| is_diverging);
         self.diverged.extend(diverged.clone());
         if own != other && !self.lost_in_wait.is_empty() {
-            self.lost_in_wait.extend(diverged);
+            self.taken_after_wait.extend(diverged);
         }
         let is_refused = self.sentinel.master().is_some() && !self.sentinel.takes_writes();
         self.refused.extend(self.conclave.acknowledged.difference(&earlier).filter(|_| is_refused));
@@ -325,6 +328,7 @@ impl Trial {
         let is_lost_in_wait = |write: &u64| {
             self.lost_in_wait.contains(write) || self.out_of_reach.contains(write) || lost_by_sentinel.contains(write)
         };
+        let is_taken_after_wait = |write: &u64| self.taken_after_wait.contains(write);
         let is_lost_by_both = |write: &u64| self.lost_by_both.contains(write) || lost_by_sentinel.contains(write);
         // A write that Sentinel has lost too is no price of the other choice.
         let is_diverged = |write: &u64| self.diverged.contains(write) || lost_by_sentinel.contains(write);
@@ -349,6 +353,7 @@ impl Trial {
             }
             Ordering::Greater if is_not_repointed => Ok(Outcome::NotRepointed),
             Ordering::Greater if lost.iter().all(is_lost_in_wait) => Ok(Outcome::WaitedInVain),
+            Ordering::Greater if lost.iter().all(is_taken_after_wait) => Ok(Outcome::WaitedInVain),
             Ordering::Greater if !lost_by_sentinel.is_empty() && lost.iter().all(is_diverged) => Ok(Outcome::Diverged),
             Ordering::Greater if lost.iter().all(is_lost_by_both) => Ok(Outcome::LostByBoth),
             Ordering::Greater if lost.iter().all(is_hidden) => Ok(Outcome::Incomparable),
