@@ -25,7 +25,7 @@ const UNIT: &str = "/lib/systemd/system/conclave.service";
 const CONFIGURATION: &str = "/etc/conclave/conclave.toml";
 
 /// The member whose backup is restored. It is known by a host name, which the static program must resolve.
-/// That name is no loopback address, so by default the member would give its backup only to an account.
+/// The command connects from another address than the member's, so by default it would be no operator.
 const OLD_MEMBER: &str = r#"ensemble = "old"
 member = "old"
 data = "old"
