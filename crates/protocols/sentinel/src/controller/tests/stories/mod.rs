@@ -83,7 +83,7 @@ fn the_search_finds_the_price_of_fast_failover() {
 }
 
 /// Each of these has failed with an earlier controller, or with earlier rules of the trial.
-const KNOWN_DEFECTS: [(&str, Outcome); 79] = [
+const KNOWN_DEFECTS: [(&str, Outcome); 80] = [
     // The replica has begun to copy a master that has returned with less.
     ("rdb rdb disk-copies: lose quorum, kill 0, start 0, regain quorum", KeptMore),
     // The master loads an older file for long.
@@ -245,6 +245,11 @@ const KNOWN_DEFECTS: [(&str, Outcome); 79] = [
     // Sentinel has promoted a replica while a new leader still waits. Then the quorum is lost, and the empty master takes a write.
     (
         "none rdb rdb min-replicas: kill 0, short wait, short wait, new leader, stop 1, lose quorum, start 0, long wait, write, start 1, regain quorum",
+        WaitedInVain,
+    ),
+    // The same, and no server is left with the last of the earlier writes.
+    (
+        "none rdb rdb min-replicas: kill 0, short wait, short wait, new leader, stop 1, lose quorum, cut 1, start 1 older, start 0, long wait, write",
         WaitedInVain,
     ),
     // One story for each further exception.

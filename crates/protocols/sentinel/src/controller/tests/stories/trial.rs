@@ -80,7 +80,7 @@ pub(super) struct Trial {
     sound_master: usize,
     /// The writes that this master lacked when it returned, after only Sentinel had replaced it.
     lost_in_wait: Vec<u64>,
-    /// The writes that it then took without a quorum. A sound choice keeps either these or the former ones.
+    /// The writes that it then took without a quorum. A sound choice keeps these, or the former ones that a running server has.
     taken_after_wait: Vec<u64>,
     /// The writes that no running server had, from a time when only Conclave's set had no master until it had one again.
     out_of_reach: Vec<u64>,
@@ -328,7 +328,10 @@ impl Trial {
         let is_lost_in_wait = |write: &u64| {
             self.lost_in_wait.contains(write) || self.out_of_reach.contains(write) || lost_by_sentinel.contains(write)
         };
-        let is_taken_after_wait = |write: &u64| self.taken_after_wait.contains(write);
+        let is_lost_after_wait = |write: &u64| {
+            let was_gone = self.lost_in_wait.contains(write) && self.stopped_at_choice.contains(write);
+            was_gone || self.taken_after_wait.contains(write)
+        };
         let is_lost_by_both = |write: &u64| self.lost_by_both.contains(write) || lost_by_sentinel.contains(write);
         // A write that Sentinel has lost too is no price of the other choice.
         let is_diverged = |write: &u64| self.diverged.contains(write) || lost_by_sentinel.contains(write);
@@ -353,7 +356,7 @@ impl Trial {
             }
             Ordering::Greater if is_not_repointed => Ok(Outcome::NotRepointed),
             Ordering::Greater if lost.iter().all(is_lost_in_wait) => Ok(Outcome::WaitedInVain),
-            Ordering::Greater if lost.iter().all(is_taken_after_wait) => Ok(Outcome::WaitedInVain),
+            Ordering::Greater if lost.iter().all(is_lost_after_wait) => Ok(Outcome::WaitedInVain),
             Ordering::Greater if !lost_by_sentinel.is_empty() && lost.iter().all(is_diverged) => Ok(Outcome::Diverged),
             Ordering::Greater if lost.iter().all(is_lost_by_both) => Ok(Outcome::LostByBoth),
             Ordering::Greater if lost.iter().all(is_hidden) => Ok(Outcome::Incomparable),
