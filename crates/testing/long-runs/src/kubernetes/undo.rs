@@ -42,7 +42,7 @@ pub(super) fn run(cluster: &Cluster, ensemble: &Ensemble) -> anyhow::Result<()> 
         shell(&line.replace("MOMENT", &(marked - 1).to_string()))?;
     }
 
-    cluster.until("the same objects", &OBJECTS, |objects| objects == before)?;
+    cluster.until(&format!("the same objects as before:\n{before}"), &OBJECTS, |objects| objects == before)?;
     cluster.call(&["scale", "deployment", "web", "--namespace=trial", &format!("--replicas={}", PODS + 1)])?;
     cluster.until("a further pod", &OBJECTS, |objects| objects.lines().count() > before.lines().count())?;
     let after = cluster.call(&OBJECTS)?;
