@@ -62,7 +62,7 @@ fn lists_alone(programs: PathBuf, count: u64) -> anyhow::Result<()> {
 fn all_steps(programs: PathBuf) -> anyhow::Result<()> {
     let mut ensemble = Ensemble::start_as_shipped(3, &[])?;
     let [address] = free_addresses();
-    let cluster = Cluster::start(programs, &address, &ensemble.etcd())?;
+    let mut cluster = Cluster::start(programs, &address, &ensemble.etcd())?;
     let begun = cluster.caches_begun()?;
     cluster.deploy()?;
     let mut watch = cluster.watch()?;
@@ -94,7 +94,7 @@ fn all_steps(programs: PathBuf) -> anyhow::Result<()> {
     let since = cluster.caches_begun()? - begun;
     ensure!(since == 0, "the API server listed its storage {since} times again, because its watches had ended");
     drop(watch);
-    undo::run(&cluster, &ensemble)?;
+    undo::run(&mut cluster, &ensemble)?;
     cluster.call(&["delete", "namespace", "trial"])?;
     say("the namespace is deleted with all that was in it")?;
     lists::run(&cluster, &ensemble.etcd(), LISTS)?;
@@ -104,8 +104,9 @@ fn all_steps(programs: PathBuf) -> anyhow::Result<()> {
 
 /// The API server and the controllers. Stopped when dropped.
 pub(crate) struct Cluster {
-    /// Dropped before the folder that they write to.
-    processes: Vec<Process>,
+    /// The processes are dropped before the folder that they write to.
+    controllers: Option<Process>,
+    api_server: Option<Process>,
     programs: PathBuf,
     folder: tempfile::TempDir,
     server: String,
@@ -115,9 +116,14 @@ impl Cluster {
     /// Starts the API server at `address`, and all controllers.
     pub(crate) fn start(programs: PathBuf, address: &str, etcd: &[String]) -> anyhow::Result<Cluster> {
         let mut cluster = Cluster::start_api_server(programs, address, etcd)?;
-        let key = cluster.path("accounts.key");
-        let plugins = cluster.path("volume-plugins");
-        let kubeconfig = cluster.kubeconfig()?;
+        cluster.start_controllers()?;
+        Ok(cluster)
+    }
+
+    fn start_controllers(&mut self) -> anyhow::Result<()> {
+        let key = self.path("accounts.key");
+        let plugins = self.path("volume-plugins");
+        let kubeconfig = self.kubeconfig()?;
         let controllers = [
             ("kubeconfig", kubeconfig.as_str()),
             ("bind-address", "127.0.0.1"),
@@ -131,14 +137,18 @@ impl Cluster {
             ("service-account-private-key-file", &key),
         ]
         .map(|(name, value)| format!("--{name}={value}"));
-        cluster.begin("kube-controller-manager", &controllers)?;
-        Ok(cluster)
+        self.controllers = Some(self.begin("kube-controller-manager", &controllers)?);
+        Ok(())
+    }
+
+    fn stop_controllers(&mut self) {
+        self.controllers = None;
     }
 
     fn start_api_server(programs: PathBuf, address: &str, etcd: &[String]) -> anyhow::Result<Cluster> {
         let folder = tempfile::tempdir()?;
         let server = format!("https://{address}");
-        let mut cluster = Cluster { processes: Vec::new(), programs, folder, server };
+        let mut cluster = Cluster { controllers: None, api_server: None, programs, folder, server };
         let key = cluster.path("accounts.key");
         let tokens = cluster.path("tokens");
         let certificates = cluster.path("certificates");
@@ -162,7 +172,7 @@ impl Cluster {
             ("service-cluster-ip-range", "10.0.0.0/24"),
         ]
         .map(|(name, value)| format!("--{name}={value}"));
-        cluster.begin("kube-apiserver", &api)?;
+        cluster.api_server = Some(cluster.begin("kube-apiserver", &api)?);
         cluster.until("a ready API server", &READY, |answer| answer == "ok")?;
         let version = cluster.call(&["version"])?;
         say(version.lines().last().unwrap_or_default())?;
@@ -175,12 +185,11 @@ impl Cluster {
     }
 
     /// Starts a program whose log goes to a file. It ends with the thread that starts it, even if that is killed outright.
-    fn begin(&mut self, name: &str, arguments: &[String]) -> anyhow::Result<()> {
+    fn begin(&self, name: &str, arguments: &[String]) -> anyhow::Result<Process> {
         let log = std::fs::File::create(self.folder.path().join(name).with_extension("log"))?;
         let mut command = Command::new("setpriv");
         command.args(["--pdeathsig", "KILL", "--"]).arg(self.programs.join(name)).args(arguments).stderr(log);
-        self.processes.push(Process::start(name, &mut command)?);
-        Ok(())
+        Process::start(name, &mut command)
     }
 
     /// Where the API server is, and as whom the controllers speak to it.
