@@ -212,18 +212,28 @@ fn watches_take_no_more_memory_than_their_limit() {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     let member = runtime.block_on(Member::start(ZooKeeperOptions { watch_bytes: LIMIT, ..patient_options() }));
     let mut greedy = runtime.block_on(member.client());
-    let mut watches = 0;
     // The front end runs on this thread.
-    let allocated = allocation_counter::measure(|| {
-        runtime.block_on(async {
-            assert_eq!(greedy.call(SET_WATCHES, &set_watches(0..1800)).await.code, 0);
-            while greedy.call(EXISTS, &with_watch(&format!("/other/{watches}"), true)).await.code == NO_NODE {
-                watches += 1;
-                assert!(watches < 5000, "no watch is refused");
-            }
-        });
-    });
-    assert!(usize::try_from(allocated.bytes_current).unwrap() < LIMIT * 3 / 4, "{watches} watches: {allocated:?}");
+    let mut call = |opcode: i32, body: &[u8]| {
+        let mut code = 0;
+        let allocated = allocation_counter::measure(|| code = runtime.block_on(greedy.call(opcode, body)).code);
+        (code, allocated.bytes_current)
+    };
+    let mut taken = 0;
+    // One large request would leave buffers behind, which are no part of the watches.
+    for first in (0..1800).step_by(100) {
+        let (code, bytes) = call(SET_WATCHES, &set_watches(first..first + 100));
+        assert_eq!(code, 0);
+        taken += bytes;
+    }
+    let mut watches = 0;
+    // The refusal does not count: its warning can double the captured log, which all tests of this process share.
+    while let (NO_NODE, bytes) = call(EXISTS, &with_watch(&format!("/other/{watches}"), true)) {
+        taken += bytes;
+        watches += 1;
+        assert!(watches < 5000, "no watch is refused");
+    }
+    assert!(usize::try_from(taken).unwrap() < LIMIT * 3 / 4, "{watches} watches take {taken} bytes");
+
     runtime.block_on(async {
         assert_eq!(greedy.call(EXISTS, &with_watch("/one/more/path", true)).await.code, SYSTEM_ERROR);
         assert_eq!(greedy.call(EXISTS, &with_watch("/other/0", true)).await.code, NO_NODE, "it has this watch");
